@@ -13,8 +13,9 @@ Deno.test("the dashboard shows why its hub is not ready, until the bus is back",
   await connected(page);
   // With this list, the page polls more often.
   await page.locator("#clients-button").click();
-  await Deno.rename(`${path}/bus`, `${path}/moved`);
+  // A confined hub would exit if its whole directory moved.
+  await Deno.rename(`${path}/bus/events`, `${path}/moved`);
   await says(page, "#outage", /^The hub is not ready: .* its directory is gone/);
-  await Deno.rename(`${path}/moved`, `${path}/bus`);
+  await Deno.rename(`${path}/moved`, `${path}/bus/events`);
   await page.locator("#outage").waitFor({ state: "detached" });
 });

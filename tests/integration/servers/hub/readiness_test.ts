@@ -73,7 +73,8 @@ async function checkUpstream(address: string, path: string, start: () => Promise
   try {
     await checkOutages(address, [
       { begin: () => running.signal("SIGSTOP"), end: () => running.signal("SIGCONT"), holdsEvents: true },
-      move(path),
+      // A confined server would exit if its whole directory moved.
+      move(`${path}/events`),
       {
         begin: () => running[Symbol.asyncDispose](),
         end: async () => ({ running } = await start()),
@@ -117,7 +118,7 @@ Deno.test("a hub is ready on memory, and on a directory that has yet to be creat
 Deno.test("the metrics and ollie doctor report a hub that is not ready", async () => {
   using directory = temporaryDirectory();
   await using hub = await HubProcess.start(`${directory.path}/bus`);
-  const outage = move(`${directory.path}/bus`);
+  const outage = move(`${directory.path}/bus/events`);
   await outage.begin();
   await hub.untilMetric("ready", 0);
   const { code, stdout } = await ollie(["doctor", `ws://127.0.0.1:${hub.port}`]);
