@@ -47,8 +47,11 @@ Deno.test("no position names a topic, and a client resumes there exactly", async
     } while (!text.includes(start.replay === 0 ? "__subscribed" : "__live"));
     positions.push(JSON.parse(text).payload.position);
   }
+  using witness = await subscribed(hub, "reads-x", { replay: 0 });
   await bus.publish("direct:bob", "new");
   const { id } = await bus.publish("x", "2");
+  // Until the hub has noticed the event, a client that resumes gets it as a live one.
+  await witness.peer.hear();
   for (const after of positions) {
     assert.doesNotMatch(after, /direct|bob/);
     using resumed = await subscribed(hub, "reads-x", { after });
