@@ -193,14 +193,16 @@ class WebSocketStream implements ByteStream {
       this.#hasEnded = true;
       this.#wakeReader?.();
     });
+    socket.stream.on("data", () => socket.hasIncompleteMessage && this.#wakeReader?.());
   }
 
+  /** Returns 0 when a part of a message has arrived, since that counts for the keep alive. */
   async read(buffer: Uint8Array): Promise<number | null> {
-    while (this.#remainder.length === 0) {
+    if (this.#remainder.length === 0) {
+      if (this.#messages.size === 0 && !this.#hasEnded) await this.#waitForMessage();
       const next = this.#messages.shift();
-      if (next !== undefined) this.#remainder = next;
-      else if (this.#hasEnded) return null;
-      else await this.#waitForMessage();
+      if (next === undefined) return this.#hasEnded ? null : 0;
+      this.#remainder = next;
     }
     const chunk = this.#remainder.subarray(0, buffer.length);
     buffer.set(chunk);

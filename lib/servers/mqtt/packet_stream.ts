@@ -86,8 +86,8 @@ export class PacketStream {
   }
 
   /**
-   * When the wait for the next packet began, on the clock of `realTime.now()`; `Infinity` while the server is busy
-   * with one.
+   * When the wait for the next bytes began, on the clock of `realTime.now()`; `Infinity` while the server is busy
+   * with a packet.
    */
   get readingSince(): number {
     return this.#readingSince;
@@ -129,7 +129,6 @@ export class PacketStream {
   async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
     const { maxSubscriptions } = this.#options;
     let received = 0;
-    this.#readingSince = realTime.now();
     try {
       for (;;) {
         const { bytes } = this.#input;
@@ -153,6 +152,7 @@ export class PacketStream {
           if (bytes.length > MAX_UNBUDGETED_BYTES) this.#reserveMemory(bytes.length - received);
           received = bytes.length;
         }
+        this.#readingSince = realTime.now();
         if (!await this.#input.fill()) return undefined;
       }
     } finally {

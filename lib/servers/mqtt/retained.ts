@@ -1,20 +1,20 @@
 /**
  * Sends the retained messages of a connection's new subscriptions. One search runs at a time, for many of them.
  *
- * Meanwhile the routes of those subscriptions are held, so their live events follow. An event of any other route ends
- * that wait, since the feed keeps its order. A live event that is retained then supersedes what the search finds.
+ * Retained messages take the place of the SUBSCRIBE in the feed's order. So a search waits until the feed has passed on
+ * the earlier events. The routes of its subscriptions are held, so the later events follow. An event of any other route
+ * ends that hold, since the feed keeps its order. A later event then supersedes the retained one of its topic.
  *
  * @module
  */
 import type { RawSubscription } from "../../core/bus/bus.ts";
 import type { RawEvent } from "../../core/event/event.ts";
-import { isRetained } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { Outbox, Sender } from "./outbox.ts";
-import { planQuery, type Route, type RouteIndex } from "./route.ts";
+import { type FeedEntry, type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
 import type { SessionSubscription } from "./sessions.ts";
 import { reserveEvent } from "./stored_range.ts";
 
@@ -27,16 +27,25 @@ const MAX_SEARCHED_SUBSCRIPTIONS = 8;
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
 const MAX_SENT_EVENTS = 1000;
 
+/** When a SUBSCRIBE has arrived: by the clock, and among the events. */
+interface Arrival {
+  readonly epochMs: number;
+  readonly mark: Mark;
+}
+
 /** The searches for retained events of one connection. */
 export class RetainedSender implements Sender {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
-  /** The subscriptions that wait for a search, each with the time of its SUBSCRIBE in milliseconds since 1970. */
-  readonly #waiting = new Map<SessionSubscription, number>();
-  /** The subscriptions of the running search, each with the time of its SUBSCRIBE in milliseconds since 1970. */
-  #searching = new Map<SessionSubscription, number>();
-  /** The topics that have had a live retained event during the running search. */
-  readonly #supersededTopics = new Set<string>();
+  /** The SUBSCRIBE that has no SUBACK yet. */
+  #unanswered: Arrival | undefined;
+  /** The subscriptions that wait for a search, the oldest first. */
+  readonly #waiting = new Map<SessionSubscription, Arrival>();
+  /** The subscriptions of the running search, the oldest first. */
+  #searching = new Map<SessionSubscription, Arrival>();
+  /** The topics of the live events that those subscriptions have received, each with the count after its last one. */
+  readonly #liveCounts = new Map<string, number>();
+  #isRunning = false;
   #searchCount = 0;
   /** The number of the last search of each subscription. */
   readonly #lastSearches = new WeakMap<SessionSubscription, number>();
@@ -52,16 +61,20 @@ export class RetainedSender implements Sender {
   }
 
   /**
-   * Sends the retained messages of those subscriptions that want them, and then resumes the route of each.
-   *
-   * @param subscribedAt when the packet of the client has arrived, in milliseconds since 1970
+   * Returns a function to call after the SUBACK. It sends the retained messages of those subscriptions that want them,
+   * and then resumes the route of each.
    */
-  send(subscriptions: readonly SessionSubscription[], subscribedAt: number): void {
-    for (const subscription of subscriptions) {
-      if (subscription.retained === "none") subscription.feed.resumeRoute(subscription.route);
-      else if (subscription.retained === "wanted") this.#waiting.set(subscription, subscribedAt);
-    }
-    if (this.#query === undefined) this.#searchAll().catch(this.#client.fail);
+  prepare(subscriptions: readonly SessionSubscription[]): () => void {
+    const arrival = this.#unanswered = { epochMs: Date.now(), mark: this.#client.host.router.mark };
+    return () => {
+      this.#unanswered = undefined;
+      for (const subscription of subscriptions) {
+        this.#waiting.delete(subscription);
+        if (subscription.retained === "none") subscription.feed.resumeRoute(subscription.route);
+        else if (subscription.retained === "wanted") this.#waiting.set(subscription, arrival);
+      }
+      if (!this.#isRunning) this.#searchAll().catch(this.#client.fail);
+    };
   }
 
   /** Returns those subscriptions that have not just received a live event as a retained message. */
@@ -70,11 +83,21 @@ export class RetainedSender implements Sender {
     return sent?.id === id ? subscriptions.filter((key) => this.#lastSearches.get(key) !== sent.search) : subscriptions;
   }
 
-  /** Records that a feed has passed a live event for some subscriptions. */
-  recordLiveEvent({ topic, headers }: RawEvent, subscriptions: readonly SessionSubscription[]): void {
+  /** Records that a feed has passed a live event, which some subscriptions have received. */
+  recordLiveEvent(
+    { queued: { content: { topic } }, after }: FeedEntry,
+    received: readonly SessionSubscription[],
+  ): void {
     // After an older event of the topic, the client needs the retained one again. It would keep the old value.
     this.#sentEvents.delete(topic);
-    if (isRetained(headers) && subscriptions.some((key) => this.#searching.has(key))) this.#supersededTopics.add(topic);
+    if (received.some((key) => key.retained !== "none" && this.#isAfterSubscribe(after.count, key))) {
+      this.#liveCounts.set(topic, after.count);
+    }
+  }
+
+  #isAfterSubscribe(count: number, subscription: SessionSubscription): boolean {
+    const arrival = this.#searching.get(subscription) ?? this.#waiting.get(subscription) ?? this.#unanswered;
+    return arrival !== undefined && count > arrival.mark.count;
   }
 
   /** Sends no more for a subscription. */
@@ -101,31 +124,39 @@ export class RetainedSender implements Sender {
   }
 
   async #searchAll(): Promise<void> {
+    this.#isRunning = true;
     while (this.#waiting.size > 0) {
-      this.#searching = new Map(this.#waiting.entries().take(MAX_SEARCHED_SUBSCRIPTIONS));
-      this.#searchCount++;
-      const subscriptions = [...this.#searching.keys()];
-      for (const subscription of subscriptions) {
-        this.#waiting.delete(subscription);
-        this.#lastSearches.set(subscription, this.#searchCount);
-        subscription.retained = "searching";
-      }
-      const { filters, index } = planQuery(subscriptions.map(({ route }) => route));
-      const { bus, onMissed } = subscriptions[0].feed.options;
-      const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
-      const query = this.#query = bus.subscribe(filters, options);
-      while (await this.#sendNext(query, index)) if (isTurnOver()) await waitForTurn();
-      for (const subscription of this.#searching.keys()) {
-        // The client may have repeated the subscription meanwhile.
-        if (subscription.retained === "wanted") continue;
-        subscription.retained = "none";
-        subscription.feed.resumeRoute(subscription.route);
-      }
-      this.#searching.clear();
-      this.#supersededTopics.clear();
+      const [[{ feed }, { mark }]] = this.#waiting;
+      const oldest = [...this.#waiting.entries().take(MAX_SEARCHED_SUBSCRIPTIONS)];
+      this.#searching = new Map(oldest.filter(([, { mark }]) => feed.hasPassed(mark)));
+      await (this.#searching.size > 0 ? this.#search() : feed.flush(mark));
       if (isTurnOver()) await waitForTurn();
     }
+    if (this.#unanswered === undefined) this.#liveCounts.clear();
     this.#query = undefined;
+    this.#isRunning = false;
+  }
+
+  async #search(): Promise<void> {
+    this.#searchCount++;
+    const subscriptions = [...this.#searching.keys()];
+    for (const subscription of subscriptions) {
+      this.#waiting.delete(subscription);
+      this.#lastSearches.set(subscription, this.#searchCount);
+      subscription.retained = "searching";
+    }
+    const { filters, index } = planQuery(subscriptions.map(({ route }) => route));
+    const { bus, onMissed } = subscriptions[0].feed.options;
+    const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
+    const query = this.#query = bus.subscribe(filters, options);
+    while (await this.#sendNext(query, index)) if (isTurnOver()) await waitForTurn();
+    for (const subscription of this.#searching.keys()) {
+      // The client may have repeated the subscription meanwhile.
+      if (subscription.retained === "wanted") continue;
+      subscription.retained = "none";
+      subscription.feed.resumeRoute(subscription.route);
+    }
+    this.#searching.clear();
   }
 
   /** Returns whether more may follow. A `for await` would hold each event, uncounted, until the next one is read. */
@@ -153,15 +184,20 @@ export class RetainedSender implements Sender {
   /** Returns `false` if the event has to wait. */
   #trySend(event: RawEvent, routes: readonly Route[]): boolean {
     const { id, topic, time } = event;
-    if (this.#supersededTopics.has(topic)) return true;
-    const subscriptions = this.#client.session.findSubscriptions(routes).filter((key) => this.#searching.has(key));
+    const { session } = this.#client;
+    const [oldest] = this.#searching.values();
+    const isRecent = oldest !== undefined && parseEpochMs(time) >= oldest.epochMs - CLOCK_TOLERANCE_MS;
+    // The feed will deliver it after the older values, which it must not overtake.
+    const queuedRoutes = isRecent ? session.feed?.findRoutesBehindOlder(event) : undefined;
+    const subscriptions = session.findSubscriptions(routes).filter((key) =>
+      this.#searching.has(key) && !queuedRoutes?.includes(key.route) &&
+      !this.#isAfterSubscribe(this.#liveCounts.get(topic) ?? 0, key)
+    );
     const result = this.#outbox.offer(event, subscriptions, "retained", this);
     if (result !== "taken") return result === "declined";
-    // The first subscription is the oldest.
-    const [subscribedAt] = this.#searching.values();
-    if (parseEpochMs(time) >= subscribedAt - CLOCK_TOLERANCE_MS) {
-      const [oldest] = this.#sentEvents.set(topic, { id, search: this.#searchCount }).keys();
-      if (this.#sentEvents.size > MAX_SENT_EVENTS) this.#sentEvents.delete(oldest);
+    if (isRecent) {
+      const [oldestTopic] = this.#sentEvents.set(topic, { id, search: this.#searchCount }).keys();
+      if (this.#sentEvents.size > MAX_SENT_EVENTS) this.#sentEvents.delete(oldestTopic);
     }
     return true;
   }

@@ -15,6 +15,18 @@ const MAX_QUERY_CHARACTERS = 16_000;
 
 const NO_ROUTES: ReadonlyMap<RouteTarget, readonly Route[]> = new Map();
 
+/** A point between two events that the router has read. Unlike positions, marks can be compared. */
+export interface Mark {
+  /** Number of events that the router has read before it. */
+  readonly count: number;
+  /** The latest time among those events. */
+  readonly maxTime: string;
+  /** Its position, if the bus has positions. */
+  readonly position: Position | undefined;
+  /** The time of the next event, if the router reads a selection. That may skip events after the position. */
+  nextSelectedTime?: string;
+}
+
 /** A topic filter of a feed. */
 export interface Route {
   /** The filter as the client has written it. */
@@ -25,14 +37,20 @@ export interface Route {
   readonly target: RouteTarget;
   /** Whether the SUBACK or the retained messages should still come before the events. */
   isHeld: boolean;
+  /** Whether its subscription has QoS 1 or 2. Only then are its events kept while no client is connected. */
+  isDurable: boolean;
+  /** Where its events begin; `undefined` until the router has it. */
+  start?: Mark;
 }
 
 /** An event of a feed. */
 export interface FeedEntry {
   /** The event, which all feeds share. */
   readonly queued: QueuedEvent<RawEvent>;
-  /** A position before the event, if the bus has positions. */
-  readonly before: Position | undefined;
+  /** A mark before the event. For a stored event, its count may be too low. */
+  readonly before: Mark;
+  /** A mark after the event. For a stored event, it may also be after later ones. */
+  readonly after: Mark;
   /** The routes of the feed that matched when the event arrived. */
   readonly routes: readonly Route[];
 }
@@ -41,7 +59,7 @@ export interface FeedEntry {
 export interface RouteTarget {
   readonly options: { readonly onMissed: (error: BusError) => void };
   /** Queues a live event. */
-  push(queued: FeedEntry["queued"], before: FeedEntry["before"], routes: FeedEntry["routes"]): void;
+  push(entry: FeedEntry): void;
   /** Disconnects the clients. The feed keeps its events for the next one. */
   fail(error: unknown): void;
 }
@@ -90,17 +108,10 @@ function narrowToMqtt(routes: readonly Route[], topic: string): Route[] {
   return routes.filter(({ filters }) => filters.matches(topic));
 }
 
-/**
- * Returns the filters with which to query the bus for some routes, and an index that assigns the results to them.
- *
- * @param otherFilters further filters of the bus, whose events need no route
- */
-export function planQuery(
-  routes: readonly Route[],
-  ...otherFilters: readonly string[]
-): { readonly filters: string[]; readonly index: RouteIndex } {
+/** Returns the filters with which to query the bus for some routes, and an index that assigns the results to them. */
+export function planQuery(routes: readonly Route[]): { readonly filters: string[]; readonly index: RouteIndex } {
   const index = new RouteIndex(0);
   for (const route of routes) index.add(route);
-  const filters = [...new Set([...routes.flatMap(({ filters }) => filters.filters), ...otherFilters])];
+  const filters = [...new Set(routes.flatMap(({ filters }) => filters.filters))];
   return { filters: filters.join().length > MAX_QUERY_CHARACTERS ? [">"] : filters, index };
 }

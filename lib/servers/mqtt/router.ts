@@ -12,8 +12,8 @@ import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Capabilities } from "./capabilities.ts";
-import { type Route, RouteIndex, type RouteTarget } from "./route.ts";
-import { isPositionRefused, type RangeEnd } from "./stored_range.ts";
+import { type Mark, type Route, RouteIndex, type RouteTarget } from "./route.ts";
+import { isPositionRefused } from "./stored_range.ts";
 
 /** Maximum number of topics and their routes that the index caches. */
 const MAX_CACHED_ROUTES = 20_000;
@@ -42,17 +42,19 @@ export class Router {
   readonly #routes = new Set<Route>();
   readonly #index = new RouteIndex(MAX_CACHED_ROUTES);
   #source: Source | undefined;
-  /** The position after the events that the feeds have received. After a failure, the router resumes there. */
-  #position: Position | undefined;
+  #mark: Mark = { count: 0, maxTime: "", position: undefined };
   /** Whether the router has yet to read the events since a failure. They are not for new routes. */
   #isRecovering = false;
   #batchBytes = 0;
-  /** The last event that the router has read. */
-  #last: RangeEnd = { id: "", topic: "", maxTime: "" };
 
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.backlog = Tap.find(bus)?.backlog ?? new Backlog(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+  }
+
+  /** The mark after the events that the feeds have received. After a failure, the router resumes there. */
+  get mark(): Mark {
+    return this.#mark;
   }
 
   /**
@@ -65,7 +67,8 @@ export class Router {
     const source = this.#source ??= this.#start();
     this.#routes.add(route);
     if (this.#isRecovering) await source.ready.promise;
-    if (this.#routes.has(route)) this.#index.add(route);
+    route.start ??= this.#mark;
+    this.resume([route]);
     const selection = await source.ready.promise;
     if (selection === undefined || !this.#routes.has(route)) return;
     const adding = source.selected.get(route) ?? Promise.all(route.filters.filters.map((text) => selection.add(text)));
@@ -85,22 +88,23 @@ export class Router {
     this.#routes.delete(route);
     if (this.#routes.size > 0) return;
     source?.stop.abort();
-    this.#source = this.#position = undefined;
+    this.#source = undefined;
+    this.#setPosition(undefined);
     this.#isRecovering = false;
   }
 
-  /**
-   * Stops passing events to the routes of an absent client, so that it costs nothing. Call it within `push`.
-   *
-   * @returns a function that ends the pause, and returns the range that the routes have missed, if there is one
-   */
-  pause(routes: ReadonlySet<Route>): () => { readonly after: Position; readonly end: RangeEnd } | undefined {
-    const [after, last] = [this.#position, this.#last];
+  /** Stops passing events to the routes of an absent client, so that it costs nothing. */
+  pause(routes: Iterable<Route>): void {
     for (const route of routes) this.#index.delete(route);
-    return () => {
-      for (const route of routes) if (this.#routes.has(route)) this.#index.add(route);
-      return after === undefined || this.#last === last ? undefined : { after, end: this.#last };
-    };
+  }
+
+  /** Passes the events after {@linkcode mark} to some routes, if the router has them. */
+  resume(routes: Iterable<Route>): void {
+    for (const route of routes) if (route.start !== undefined && this.#routes.has(route)) this.#index.add(route);
+  }
+
+  #setPosition(position: Position | undefined): void {
+    this.#mark = { ...this.#mark, position };
   }
 
   #start(): Source {
@@ -121,16 +125,17 @@ export class Router {
       tap.listen((event) => this.#route(event, undefined), signal);
       return source.ready.resolve(undefined);
     }
-    if (this.#position !== undefined) await this.#recover(this.#position, signal);
+    if (this.#mark.position !== undefined) await this.#recover(this.#mark.position, signal);
     if (signal.aborted) return source.ready.resolve(undefined);
     this.#isRecovering = false;
     const options = this.#createOptions(signal);
-    const after = this.#position;
+    const after = this.#mark.position;
     // A selection cannot begin at a position.
     source.selection = bus.capabilities.select && after === undefined ? bus.select(options) : undefined;
     const events = source.selection ??
       bus.subscribe(">", { ...options, from: after === undefined ? "now" : { after } });
     await events.ready;
+    if (!signal.aborted) this.#setPosition(events.position);
     source.ready.resolve(source.selection);
     await this.#routeAll(events, signal);
   }
@@ -143,7 +148,7 @@ export class Router {
     } catch (error) {
       if (!(error instanceof BusError && await isPositionRefused(this.#bus, error))) throw error;
       if (signal.aborted) return;
-      this.#position = undefined;
+      this.#setPosition(undefined);
       this.#reportMissed(error, undefined);
     }
   }
@@ -164,32 +169,35 @@ export class Router {
 
   /** Returns whether more events may follow. A `for await` would keep the last one in memory while the bus is idle. */
   async #routeNext(events: RawSubscription, signal: AbortSignal): Promise<boolean> {
-    const before = this.#position = events.position;
     const { value: event } = await events.next();
     if (event === undefined || signal.aborted) return false;
-    const { id, topic, time } = event;
-    this.#position = events.position;
-    this.#last = { id, topic, maxTime: time > this.#last.maxTime ? time : this.#last.maxTime };
+    if (events === this.#source?.selection) this.#mark.nextSelectedTime = event.time;
+    const { position } = events;
     const queued = new QueuedEvent(event);
-    this.#route(queued, before);
+    this.#route(queued, position);
     // If the router fell behind on a bus without positions, all clients would miss events.
-    if (before === undefined || (this.#batchBytes += queued.bytes) < BATCH_BYTES) return true;
+    if (position === undefined || (this.#batchBytes += queued.bytes) < BATCH_BYTES) return true;
     this.#batchBytes = 0;
     if (isTurnOver()) await waitForTurn();
     return true;
   }
 
-  #route(event: QueuedEvent<RawEvent>, before: Position | undefined): void {
-    const routesByFeed = this.#index.matchByFeed(event.content.topic);
+  /** @param position the position after the event */
+  #route(event: QueuedEvent<RawEvent>, position: Position | undefined): void {
+    const { topic, time } = event.content;
+    const before = this.#mark;
+    const maxTime = time > before.maxTime ? time : before.maxTime;
+    const after = this.#mark = { count: before.count + 1, maxTime, position };
+    const routesByFeed = this.#index.matchByFeed(topic);
     if (routesByFeed.size === 0) return;
     const queued = detachPayload(event);
-    for (const [feed, routes] of routesByFeed) feed.push(queued, before, routes);
+    for (const [feed, routes] of routesByFeed) feed.push({ queued, before, after, routes });
   }
 
   /** Disconnects the subscribers. Their sessions miss nothing if the router can resume. */
   #fail(error: unknown): void {
     this.#source = undefined;
-    this.#isRecovering = this.#position !== undefined;
+    this.#isRecovering = this.#mark.position !== undefined;
     if (!this.#isRecovering && error instanceof BusError) this.#reportMissed(error, undefined);
     for (const feed of listFeeds(this.#routes)) feed.fail(error);
   }

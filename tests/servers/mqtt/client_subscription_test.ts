@@ -16,16 +16,16 @@ function beforeSearch(bus: RawBus, call: () => void): void {
   };
 }
 
-for (const [published, expected] of [[["1"], ["1"]], [["1", "2"], ["2", "1", "2"]]]) {
-  Deno.test(`a client ends with the last of ${published.length} values that are retained while it subscribes`, async () => {
+for (const published of [["1"], ["1", "2"]]) {
+  Deno.test(`a client gets ${published.length} values that are retained while it subscribes once, in order`, async () => {
     await using bus = new MemoryBus();
     await using served = await serveMqtt(bus, { port: 0 });
     beforeSearch(bus, () => published.forEach((text) => bus.publish("a", text, RETAINED)));
     using client = await PacketClient.connect(served.url);
     await client.subscribe("a");
-    assert.deepEqual(await client.texts(expected.length), expected);
+    assert.deepEqual(await client.texts(1), ["1"]);
     await client.publish("a", "end");
-    assert.deepEqual(await client.texts(1), ["end"]);
+    assert.deepEqual(await client.texts(published.length), [...published.slice(1), "end"]);
   });
 }
 

@@ -30,7 +30,7 @@ async function takeNumbers(client: PacketClient, count: number): Promise<number[
   while (numbers.length < count) {
     const { payload, messageId } = await client.next("publish");
     numbers.push(Number(`${payload}`));
-    await client.send({ cmd: "puback", messageId, reasonCode: 0 });
+    if (messageId !== undefined) await client.send({ cmd: "puback", messageId, reasonCode: 0 });
   }
   return numbers;
 }
@@ -48,7 +48,7 @@ export function testFeeds(name: string, openBus: (resources: AsyncDisposableStac
     await witness.subscribe("routed", { qos: 0 });
     /** Waits until the server has read all events so far. */
     const settle = () => bus.publish("routed", "").then(() => witness.next("publish"));
-    return Object.assign(resources.move(), { bus, log, connect, settle });
+    return Object.assign(resources.move(), { bus, url, log, connect, settle });
   }
 
   Deno.test(`on ${name}, a slow MQTT client receives the events of three filters in order`, async () => {
@@ -98,6 +98,53 @@ export function testFeeds(name: string, openBus: (resources: AsyncDisposableStac
       ...after.filter((number) => findTopic(number) !== "door"),
     ];
     assert.deepEqual(await takeNumbers(second, expected.length), expected);
+  });
+
+  Deno.test(`on ${name}, an MQTT client that returns gets no old message that would have QoS 0`, async () => {
+    await using server = await start();
+    using first = await server.connect();
+    await first.subscribe("door", { qos: 0 });
+    await first.subscribe("config", { qos: 1 });
+    await first.disconnect();
+    using publisher = await PacketClient.connect(server.url);
+    await publisher.publish("door", "toggle");
+    if (server.bus.capabilities.headers) await publisher.publish("config", "at most once", { qos: 0 });
+    await publisher.publish("config", "kept");
+    await server.settle();
+    using second = await server.connect();
+    await publisher.publish("door", "live", { qos: 0 });
+    assert.deepEqual(await second.texts(2), ["kept", "live"]);
+  });
+
+  Deno.test(`on ${name}, the QoS from before an MQTT client's absence decides what is kept for it`, async () => {
+    await using server = await start();
+    using first = await server.connect();
+    await first.subscribe("door", { qos: 1 });
+    await first.subscribe("oven/#", { qos: 0 });
+    await first.disconnect();
+    const missed = await publishNumbers(server.bus, 0, 27);
+    await server.settle();
+    using second = await server.connect();
+    await second.subscribe("door", { qos: 0 });
+    await second.subscribe("oven/#", { qos: 1 });
+    await server.bus.publish("door", "27");
+    const expected = [...missed.filter((number) => findTopic(number) === "door"), 27];
+    assert.deepEqual(await takeNumbers(second, expected.length), expected);
+  });
+
+  Deno.test(`on ${name}, an MQTT client that returns gets no event from before its SUBSCRIBE`, async () => {
+    await using server = await start();
+    await server.settle();
+    await server.bus.publish("door", "too early");
+    // A server that reads all events must have passed that one. A selection must not see another.
+    if (!server.bus.capabilities.select) await server.settle();
+    using first = await server.connect();
+    await first.subscribe("door");
+    await first.disconnect();
+    await server.bus.publish("door", "missed");
+    await server.settle();
+    using second = await server.connect();
+    assert.deepEqual(await second.texts(1), ["missed"]);
   });
 
   Deno.test(`on ${name}, an MQTT client with 100 long filters receives the events that it has missed`, async () => {

@@ -84,6 +84,86 @@ Deno.test("a search for retained events delays no live event of another MQTT sub
   assert.deepEqual([await client.texts(1), await client.ping()], [["old state.b"], 0]);
 });
 
+Deno.test("a retained message does not follow a newer live one that is not retained", async () => {
+  await using served = await serveMemory();
+  // One search has room for only some of the subscriptions.
+  const topics = Array.from({ length: 20 }, (_, i) => `state${i}`);
+  for (const topic of topics) await served.bus.publish(topic, `old ${topic}`, RETAINED);
+  const release = blockSearches(served.bus);
+  using client = await PacketClient.connect(served.url);
+  await client.subscribe("alarm", { rh: 2 });
+  await client.send({ cmd: "subscribe", messageId: 9, subscriptions: topics.map((topic) => ({ topic, qos: 0 })) });
+  await client.next("suback");
+  for (const topic of ["state0", "state18", "alarm"]) await served.bus.publish(topic, "new");
+  assert.deepEqual(await client.texts(3), ["new", "new", "new"]);
+  release();
+  const unchanged = topics.filter((topic) => !["state0", "state18"].includes(topic));
+  assert.deepEqual(await client.texts(18), unchanged.map((topic) => `old ${topic}`));
+});
+
+for (const [name, serve] of [["a directory", serveDirectory], ["mem:", serveMemory]] as const) {
+  Deno.test(`on ${name}, a retained message overtakes no value that an MQTT client has yet to get`, async () => {
+    await using served = await serve();
+    using witness = await PacketClient.connect(served.url);
+    await witness.subscribe("#", { qos: 0 });
+    const publish = async (topic: string, texts: string) => {
+      for (const text of texts) await served.bus.publish(topic, text, RETAINED);
+      await witness.texts(texts.length);
+    };
+    const connect = () =>
+      PacketClient.connect(served.url, { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } });
+    using away = await connect();
+    await away.subscribe("#", { qos: 1 });
+    await away.disconnect();
+    await publish("counter", "123");
+    await publish("letter", "ab");
+    using back = await connect();
+    await back.subscribe("#", { qos: 1 });
+    await publish("letter", "cd");
+    await served.bus.publish("end", ".");
+    let received = "";
+    while (!received.endsWith(".")) {
+      const { payload, retain, messageId } = await back.next("publish");
+      received += retain ? `(${payload})` : payload;
+      await back.send({ cmd: "puback", messageId, reasonCode: 0 });
+    }
+    assert.equal(received, "123ab(3)cd.");
+  });
+}
+
+Deno.test("a returning MQTT client reads only the events of its own filters", async () => {
+  await using served = await serveDirectory();
+  const { bus } = served;
+  using witness = await PacketClient.connect(served.url);
+  await witness.subscribe("meter", { qos: 0 });
+  using away = await PacketClient.connect(served.url, DURABLE);
+  await away.subscribe("valve", { qos: 1 });
+  await away.subscribe("door", { qos: 0 });
+  await away.disconnect();
+  for (const topic of ["valve", "door", "meter"]) await bus.publish(topic, topic);
+  await witness.texts(1);
+  const queried = new Set<string>();
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    for (const text of [filter].flat()) queried.add(text);
+    return subscribe(filter, options);
+  };
+  using back = await PacketClient.connect(served.url, DURABLE);
+  await bus.publish("valve", "live");
+  assert.deepEqual([await back.texts(2), [...queried]], [["valve", "live"], ["valve"]]);
+});
+
+Deno.test("on mem:, messages with QoS 0 take no room in the queue of an absent MQTT client", async () => {
+  await using served = await serveMemory();
+  using away = await PacketClient.connect(served.url, DURABLE);
+  await away.subscribe("#");
+  await away.disconnect();
+  const picture = { topic: "camera", payload: new Uint8Array(100_000), options: { headers: { "mqtt-qos": "0" } } };
+  await served.bus.publishBatch([...Array.from({ length: 300 }, () => picture), { topic: "door", payload: "ring" }]);
+  using back = await PacketClient.connect(served.url, DURABLE);
+  assert.deepEqual([await back.texts(1), await back.ping()], [["ring"], 0]);
+});
+
 /** Returns a function that makes the live subscriptions of a bus fail at their next event. */
 function prepareFailure(bus: RawBus): () => void {
   const subscribe = bus.subscribe.bind(bus);
@@ -122,6 +202,19 @@ Deno.test("after a failure of the bus, an MQTT session misses nothing, and a new
   using second = await PacketClient.connect(served.url, DURABLE);
   await served.bus.publish("a", "3");
   assert.deepEqual([await second.texts(3), await stranger.texts(1)], [["1", "2", "3"], ["3"]]);
+});
+
+Deno.test("an MQTT client that returns after a failure of the bus gets no old message with QoS 0", async () => {
+  await using served = await serveDirectory({ log() {} });
+  const fail = prepareFailure(served.bus);
+  using first = await PacketClient.connect(served.url, DURABLE);
+  await first.subscribe("a");
+  fail();
+  await served.bus.publish("a", "toggle", { headers: { "mqtt-qos": "0" } });
+  await first.next("disconnect");
+  await served.bus.publish("a", "kept");
+  using second = await PacketClient.connect(served.url, DURABLE);
+  assert.deepEqual(await second.texts(1), ["kept"]);
 });
 
 Deno.test("an MQTT server goes on, and logs the loss, if the bus no longer knows its position", async () => {

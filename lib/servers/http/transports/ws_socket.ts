@@ -140,6 +140,10 @@ export class WsSocket implements MemoryOwner {
     return this.stream.unsentBytes;
   }
 
+  get hasIncompleteMessage(): boolean {
+    return this.#incompleteBytes > 0;
+  }
+
   /** Adds a listener. The `data` of a message is a string or a `Uint8Array`. */
   addEventListener(type: "message" | "close" | "error", listener: (event: { readonly data?: unknown }) => void): void {
     if (type !== "message") this.socket.on(type, () => listener({}));
