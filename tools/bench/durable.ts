@@ -154,7 +154,7 @@ export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Cli
       for (let response = ""; !response.endsWith("}\n");) {
         const count = await socket.read(buffer) ?? 0;
         response += decoder.decode(buffer.subarray(0, count));
-        if (count === 0 || !response.startsWith("HTTP/1.1 201")) {
+        if (count === 0 || !response.startsWith("HTTP/1.1 200")) {
           throw new Error(`cannot publish: the hub answered ${response}`);
         }
       }

@@ -10,7 +10,7 @@ export async function publish(url: string, topic: string, payload: string | Uint
     method: "POST",
     body: new Blob([payload]),
   });
-  assert.equal(response.status, 201, await response.text());
+  assert.equal(response.status, 200, await response.text());
 }
 
 /** Returns the topics and payloads in a list of events. */

@@ -9,7 +9,7 @@ Deno.test("curl publishes an event and follows a stream", async () => {
   // The first lines arrive once the stream has begun.
   while (await follower.stdout.next() !== "");
   await using publisher = new Running(["curl", "-si", "-d", "red", `${hub.url}/pub/color`]);
-  assert.equal(await publisher.stdout.next(), "HTTP/1.1 201 Created\r");
+  assert.equal(await publisher.stdout.next(), "HTTP/1.1 200 OK\r");
   for (let line; !(line = await follower.stdout.next())?.startsWith("data: ");) assert(line !== undefined);
   await using next = new Running(["curl", "-s", "--data-binary", "@-", `${hub.url}/pub/color`]);
   await next.write("blue\n");

@@ -37,7 +37,7 @@ Deno.test("clients behind nginx get no error and miss no event while each hub re
     for (const _ of hubs) {
       const body = `${expected.length}`;
       const response = await fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body });
-      assert.equal(response.status, 201, await response.text());
+      assert.equal(response.status, 200, await response.text());
       await client.publish("color", `${body} again`);
       expected.push(body, `${body} again`);
     }

@@ -73,7 +73,7 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
 
   await t.step("a valid token has the permissions of its user, and no others", async () => {
     const token = await signToken();
-    assert.deepEqual(await fetchStatuses("cart:ann", token), [201, 200]);
+    assert.deepEqual(await fetchStatuses("cart:ann", token), [200, 200]);
     assert.deepEqual(await fetchStatuses("cart:bob", token), [403, 403]);
     for (const sub of ["*", "bob.>"]) {
       assert.deepEqual(await fetchStatuses("cart:bob.lee", await signToken({ sub })), [403, 403]);

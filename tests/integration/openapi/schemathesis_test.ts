@@ -26,7 +26,7 @@ Deno.test("Schemathesis finds no server error, and no response outside the docum
   const authorization = `Bearer ${TOKEN}`;
   for (const path of ["order.new", "image.new", "alarm?due=1d", "backup?cron=0+3+1+1+*"]) {
     const response = await fetch(`${url}/pub/${path}`, { method: "POST", body: '{"n":5}', headers: { authorization } });
-    assert.equal(response.status, 201, await response.text());
+    assert.equal(response.status, 200, await response.text());
   }
 
   const examples = Deno.env.get("FUZZ_EXAMPLES");

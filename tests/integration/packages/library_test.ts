@@ -135,7 +135,7 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
     await using events = bus.subscribe("text");
     await events.ready;
     for (const body of ["red", "long".repeat(100_000)]) {
-      assert.match(await fetchText(`${url}/pub/text`, { method: "POST", headers, body }), /^20\d /);
+      assert.match(await fetchText(`${url}/pub/text`, { method: "POST", headers, body }), /^200 /);
       assert.equal(parseStreamedEnvelope(await stream.event()).payload, body);
       assert.equal((await events.next()).value?.text(), body);
     }
@@ -159,7 +159,7 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
       const headers = { authorization: "Bearer h00k", "x-hub-signature-256": signature };
       return fetchText(`${url}/pub/hook`, { method: "POST", body: "push", headers });
     };
-    assert.match(await post("key"), /^20\d /);
+    assert.match(await post("key"), /^200 /);
     assert.match(await post("guess"), /^401 /);
   });
 

@@ -36,7 +36,7 @@ Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a
   assert.equal((await ask(`${hub.url}/healthz`))[0], 200);
   assert.equal((await ask(`${hub.url}/`))[0], 200);
 
-  assert.equal((await ask(`${hub.url}/pub/color`, { method: "POST", headers: bearer("all-1") }))[0], 201);
+  assert.equal((await ask(`${hub.url}/pub/color`, { method: "POST", headers: bearer("all-1") }))[0], 200);
   assert.equal((await ask(`${hub.url}/metrics`, { headers: { authorization: "bearer all-1" } }))[0], 200);
   const connect = (headers: Record<string, string>, ...protocols: string[]) =>
     RawWebSocket.connect(hub.port, { headers, protocols });
@@ -99,7 +99,7 @@ Deno.test("the hub refuses requests that a token does not allow, and accepts the
     for (const type of pub) {
       await peer.say({ type, payload: 1, ref: type });
       assert.deepEqual((await peer.hear()).payload.receipts?.[0][0], type, `${token} ${type}`);
-      assert.equal((await post(type))[0], 201);
+      assert.equal((await post(type))[0], 200);
     }
     for (const type of noPub) {
       await peer.say({ type, payload: 1, ref: type });
@@ -219,7 +219,7 @@ Deno.test("a page of an allowed origin can read answers and errors, and needs a 
 
   for (
     const [method, path, token, status] of [
-      ["POST", "/pub/color", "all-1", 201],
+      ["POST", "/pub/color", "all-1", 200],
       ["POST", "/pub/a..b", "all-1", 400],
       ["POST", "/pub/color", "wrong", 401],
       ["POST", "/pub/number", "pub.2", 403],

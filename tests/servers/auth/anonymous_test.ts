@@ -55,7 +55,7 @@ Deno.test("anonymous clients share one rate on all interfaces", async () => {
   await mqtt.client.publishAsync("chat", "x".repeat(10_000), { qos: 1 });
   assert.match(await post(`${served.hub.url}/pub/chat`), /^429 .*anonymous.* is limited to 1 bytes/);
   assert.match(await post(`${served.ntfy.url}/chat`), /^429/);
-  assert.match(await post(`${served.hub.url}/pub/chat`, "x", { authorization: "Bearer ann" }), /^201/);
+  assert.match(await post(`${served.hub.url}/pub/chat`, "x", { authorization: "Bearer ann" }), /^200/);
 });
 
 Deno.test("anonymous clients share one limit of connections", async () => {
@@ -68,7 +68,7 @@ Deno.test("anonymous clients share one limit of connections", async () => {
 Deno.test("a server without tokens does not restrict anonymous clients", async () => {
   await using served = await serve({ bytes: 1 }, false);
   for (const query of ["due=1h", "priority=100"]) {
-    assert.match(await post(`${served.hub.url}/pub/chat?${query}`, "x".repeat(10_000)), /^201/);
+    assert.match(await post(`${served.hub.url}/pub/chat?${query}`, "x".repeat(10_000)), /^200/);
   }
 });
 

@@ -72,7 +72,7 @@ Deno.test("an HTTP client gets an answer in the inbox that /access names", async
   await using hub = await startHub();
   const { inbox } = JSON.parse((await hub.get("/access", "ann-t0ken"))[1]);
   const headers = { ...bearer("ann-t0ken"), "ollie-header-reply-to": `${inbox}1` };
-  assert.equal((await ask(`${hub.url}/pub/double`, { method: "POST", headers, body: "21" }))[0], 201);
+  assert.equal((await ask(`${hub.url}/pub/double`, { method: "POST", headers, body: "21" }))[0], 200);
   const [request] = await take(hub.use(hub.bus.subscribe("double", { from: "start" })), 1);
   await reply(hub.bus, request, "42");
   assert.deepEqual(await hub.get(`/last/${inbox}1`, "ann-t0ken"), [200, "42"]);

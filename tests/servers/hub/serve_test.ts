@@ -46,8 +46,8 @@ Deno.test("a served hub accepts clients with a token, and others only if the pro
       await response.body?.cancel();
       return response.status;
     };
-    assert.equal(await publish({ authorization: "Bearer s3cret" }), 201);
-    assert.equal(await publish({}), anonymous ? 201 : 401);
+    assert.equal(await publish({ authorization: "Bearer s3cret" }), 200);
+    assert.equal(await publish({}), anonymous ? 200 : 401);
   }
 });
 

@@ -90,7 +90,7 @@ Deno.test("a hub with 4 GB takes the long MQTT messages and POSTs of 80 slow sen
   for (const { device, script } of senders) {
     for (const connection of [device, script]) await connection.write(Buffer.from("x"));
     assert.deepEqual(await read(device, 8), [0x20, 2, 0, 0, 0x40, 2, 0, 1]);
-    assert.equal(`${Buffer.from(await read(script, 12))}`, "HTTP/1.1 201");
+    assert.equal(`${Buffer.from(await read(script, 12))}`, "HTTP/1.1 200");
   }
 });
 

@@ -232,7 +232,7 @@ export const PUBLISH = {
       [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
     },
   },
-  responses: { 201: { description: "The bus has taken the event.", content: { "application/json": RECEIPT } } },
+  responses: { 200: { description: "The bus has taken the event.", content: { "application/json": RECEIPT } } },
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },
   plain: { body: { description: "The payload. `POST /pub` takes text and bytes, too.", content: JSON_CONTENT } },
 } satisfies Operation;
@@ -297,7 +297,7 @@ export const PUBLISH_EVENTS = {
     content: { "application/x-ndjson": createList(BATCH_LINE), [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
   },
   responses: {
-    201: {
+    200: {
       description: "The bus has taken each event.",
       content: { "application/x-ndjson": createList(RECEIPT), "application/json": RECEIPT },
     },

@@ -103,7 +103,7 @@ async function publishLines(
       answers += formatAnswer(result);
     }
   }
-  const status = worstFailure?.status ?? 201;
+  const status = worstFailure?.status ?? 200;
   const response = createUncachedResponse(encodeTerminalSafeJson(answers), "application/x-ndjson", status);
   if (worstFailure !== undefined) response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
   for (const [name, value] of Object.entries(worstFailure?.headers ?? {})) response.headers.set(name, value);

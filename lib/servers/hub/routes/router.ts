@@ -68,7 +68,6 @@ export class Router {
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */
 export function createJsonResponse<Schema extends GenericSchema = never>(
   value: Output<Schema> | readonly Output<Schema>[],
-  status = 200,
 ): Response {
-  return createUncachedResponse(`${formatPortableJson(value)}\n`, "application/json", status);
+  return createUncachedResponse(`${formatPortableJson(value)}\n`, "application/json");
 }

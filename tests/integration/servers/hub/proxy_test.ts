@@ -62,7 +62,7 @@ function testBehind(name: WebServerName): void {
 
     const payload = "x".repeat(1024 * 1024);
     const published = await fetch(`${url}pub/color.long`, { method: "POST", body: payload });
-    assert.equal((await published.text(), published.status), 201);
+    assert.equal((await published.text(), published.status), 200);
     assert.equal(await sub.stdout.next(), `color.long ${payload}`);
   });
 

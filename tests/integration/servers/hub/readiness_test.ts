@@ -63,7 +63,7 @@ async function checkOutages(address: string, outages: readonly Outage[]): Promis
       "not ready",
       "ready again",
     ]);
-    await until(`an event on ${address}`, async () => (await publish()).startsWith("201"));
+    await until(`an event on ${address}`, async () => (await publish()).startsWith("200"));
   }
 }
 

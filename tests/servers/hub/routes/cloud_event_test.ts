@@ -31,7 +31,7 @@ async function published({ headers, body }: Message, path: string): Promise<RawE
   assert(typeof body === "string");
   const fields = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)]);
   const response = await fetch(`${hub.url}${path}`, { method: "POST", headers: fields, body });
-  assert.equal(response.status, 201, await response.text());
+  assert.equal(response.status, 200, await response.text());
   const { value } = await events.next();
   assert(value !== undefined);
   return value;

@@ -34,7 +34,7 @@ Deno.test("a batch keeps its order when it is larger than what the hub lets be i
   }));
   const { status, answers } = await postLines(served, lines);
   const stored = await readStored(served.bus);
-  assert.equal(status, 201);
+  assert.equal(status, 200);
   assert.deepEqual(stored.map(({ topic }) => topic), lines.map(({ topic }) => topic));
   assert.deepEqual(answers, stored.map(({ id, time }) => ({ id, time })));
 });

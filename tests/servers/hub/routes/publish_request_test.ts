@@ -19,7 +19,7 @@ async function optionsFor(headers: Record<string, string>): Promise<RawPublishOp
   await using bus = new RecordingBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const response = await fetch(`${hub.url}/pub/n`, { method: "POST", headers, body: "red" });
-  assert.equal(response.status, 201, await response.text());
+  assert.equal(response.status, 200, await response.text());
   return bus.options[0];
 }
 
@@ -96,8 +96,8 @@ Deno.test("a hub refuses further large events while many wait for the bus, but t
   assert.equal(await post(large), 503);
   answers.push(post(new Uint8Array(1)));
   held.resolve();
-  assert.deepEqual(new Set(await Promise.all(answers)), new Set([201]));
-  assert.equal(await post(large), 201);
+  assert.deepEqual(new Set(await Promise.all(answers)), new Set([200]));
+  assert.equal(await post(large), 200);
 });
 
 Deno.test("a token must allow to publish the type of a CloudEvent", async () => {
@@ -113,7 +113,7 @@ Deno.test("a token must allow to publish the type of a CloudEvent", async () => 
     await response.body?.cancel();
     return response.status;
   };
-  assert.deepEqual([await status("color"), await status("size")], [201, 403]);
+  assert.deepEqual([await status("color"), await status("size")], [200, 403]);
 });
 
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
@@ -140,6 +140,6 @@ Deno.test("a body in gzip is decoded within the limit of a message, and other en
   assert.match(await post("gzip", gzipSync("red").subarray(0, -4)), /^400 cannot decode the body as gzip/);
   assert.match(await post("br", gzipSync("red")), /^415 cannot decode a body with Content-Encoding "br"/);
   assert.match(await post("gzip, gzip", gzipSync(gzipSync("red"))), /^415 /);
-  assert.match(await post("GZip", gzipSync("x".repeat(1000))), /^201 /);
+  assert.match(await post("GZip", gzipSync("x".repeat(1000))), /^200 /);
   assert.deepEqual(await takeTexts(events, 1), ["x".repeat(1000)]);
 });

@@ -106,7 +106,7 @@ Deno.test("a page is not asked for a password, and the one that it sends for a p
   const page = { origin: hub.hub.url, ...basic("ann:for-the-proxy") };
   assert.equal((await hub.post("/pub/hook.a", page)).headers.get("www-authenticate"), "Bearer");
   const cookie = `ollie-${new URL(hub.hub.url).port}=all-t0ken`;
-  assert.equal((await hub.post("/pub/hook.a", { ...page, cookie })).status, 201);
+  assert.equal((await hub.post("/pub/hook.a", { ...page, cookie })).status, 200);
 });
 
 for (const transport of ["deno", "ws"] as const) {
@@ -124,7 +124,7 @@ for (const transport of ["deno", "ws"] as const) {
       await hub.post("/pub/hook.a?token=all-t0ken"),
       await hub.post("/pub/hook.a?token=unknown-t0ken"),
     ];
-    assert.deepEqual(responses.map(({ status }) => status), [201, 401, 403, 400, 400, 404, 403, 403, 401]);
+    assert.deepEqual(responses.map(({ status }) => status), [200, 401, 403, 400, 400, 404, 403, 403, 401]);
     const shown = [...hub.logged, ...responses.map(({ text }) => text), JSON.stringify(await hub.headersOfLast())];
     for (const path of ["/metrics", "/connections"]) {
       shown.push(await (await fetch(`${hub.hub.url}${path}`, { headers: bearer("all-t0ken") })).text());
@@ -156,10 +156,10 @@ Deno.test("a wrong or missing signature gets 401, stores nothing, and leaves the
 Deno.test("a signature covers the bytes that were sent", async () => {
   await using hub = await served();
   const [binary, compressed] = [Uint8Array.of(0xff, 0, 0xfe), new Uint8Array(gzipSync("text"))];
-  assert.equal((await hub.post(GITHUB, signedByGitHub(binary, "a"), binary)).status, 201);
+  assert.equal((await hub.post(GITHUB, signedByGitHub(binary, "a"), binary)).status, 200);
   const gzip = { "content-encoding": "gzip" };
   assert.equal((await hub.post(GITHUB, { ...signedByGitHub("text", "b"), ...gzip }, compressed)).status, 401);
-  assert.equal((await hub.post(GITHUB, { ...signedByGitHub(compressed, "b"), ...gzip }, compressed)).status, 201);
+  assert.equal((await hub.post(GITHUB, { ...signedByGitHub(compressed, "b"), ...gzip }, compressed)).status, 200);
   assert((await hub.stored()).includes("text"));
 });
 
@@ -246,7 +246,7 @@ Deno.test("a webhook cannot set the headers of Ollie", async () => {
 Deno.test("a webhook is published without the headers that an event cannot have", async () => {
   await using hub = await served();
   const headers = { "x-a": "a".repeat(5000), "x-b": "b".repeat(4000), "x-c": "c\td", "x-d": "d" };
-  assert.equal((await hub.post(PLAIN, headers)).status, 201);
+  assert.equal((await hub.post(PLAIN, headers)).status, 200);
   assert.deepEqual(Object.keys(await hub.headersOfLast()).filter((name) => name.startsWith("x-")), ["x-b", "x-d"]);
 });
 
@@ -323,7 +323,7 @@ Deno.test("an added header does not replace a signed delivery id", async () => {
   const renamed = Object.fromEntries(Object.entries(signed).map(([name, v]) => [name.replace("webhook", "svix"), v]));
   const added = { "webhook-id": "b", "x-github-delivery": "c", "idempotency-key": "d" };
   for (const headers of [signed, { ...added, ...signed }, { ...added, ...renamed }]) {
-    assert.equal((await hub.post(SHOP, headers)).status, 201);
+    assert.equal((await hub.post(SHOP, headers)).status, 200);
   }
   assert.deepEqual(await hub.stored(), ["1"]);
 });

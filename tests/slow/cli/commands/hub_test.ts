@@ -243,7 +243,7 @@ Deno.test("the hub answers requests on one connection in turn", async () => {
     statuses.push(Number(head.split(" ")[1]));
     await reader.take(Number(/^content-length: (\d+)/mi.exec(head)?.[1]));
   }
-  assert.deepEqual(statuses, [200, 201, 404, 200]);
+  assert.deepEqual(statuses, [200, 200, 404, 200]);
 });
 
 Deno.test("ollie hub names its transport, which is ws where strangers can reach it", async () => {

@@ -119,7 +119,7 @@ Deno.test("a secret from a file signs webhooks, and is neither listed nor writte
 
   await using hub = await HubProcess.start("--tokens", file);
   const headers = { "x-hub-signature-256": "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17" };
-  for (const [body, status] of [["Hello, World!", 201], ["Hello!", 401]] as const) {
+  for (const [body, status] of [["Hello, World!", 200], ["Hello!", 401]] as const) {
     const response = await fetch(`http://127.0.0.1:${hub.port}/pub/push?token=${token}`, {
       method: "POST",
       headers,

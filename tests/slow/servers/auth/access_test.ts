@@ -82,7 +82,7 @@ async function hubWithTokens(directory: string, ...args: readonly string[]): Pro
 Deno.test("--anonymous accepts a client without a token, but refuses one with a wrong token", async () => {
   using directory = temporaryDirectory();
   await using hub = await hubWithTokens(directory.path, "--anonymous");
-  assert.equal((await ask(`${hub.url}/pub/color`, { method: "POST" }))[0], 201);
+  assert.equal((await ask(`${hub.url}/pub/color`, { method: "POST" }))[0], 200);
   assert.equal((await ask(`${hub.url}/pub/color`, { method: "POST", headers: bearer("wrong") }))[0], 401);
   assert.deepEqual(await ask(`${hub.url}/pub/number`, { method: "POST", headers: bearer("pub.2") }), [
     403,
@@ -200,7 +200,7 @@ Deno.test("a hub on loopback refuses pages of other sites and foreign host names
     assert.equal(await fetchStatus(port, headers), allowed ? 200 : 403, said);
     assert.equal(
       await fetchStatus(port, { ...headers, "Content-Length": "0" }, "POST /pub/color"),
-      allowed ? 201 : 403,
+      allowed ? 200 : 403,
       said,
     );
     assert.equal(await handshakeStatus(port, headers), allowed ? 101 : 403, said);

@@ -61,13 +61,13 @@ Deno.test("decoded bytes count for all tokens of a name, over HTTP and ntfy", as
   await using served = await serve({ bytes: 1000 });
   const url = `${served.hub.url}/pub/chat`;
   const compressed = new Uint8Array(gzipSync(new Uint8Array(1_000_000)));
-  assert.equal((await post(url, "eve", compressed, { "content-encoding": "gzip" })).status, 201);
+  assert.equal((await post(url, "eve", compressed, { "content-encoding": "gzip" })).status, 200);
   const { status, headers, text } = await post(url, "eve2");
   assert.deepEqual([status, headers.get("ollie-error-code")], [429, "overloaded"]);
   assert(Number(headers.get("retry-after")) > 500);
   assert.match(text, /"eve" is limited to 1000 bytes a second; .*--limit bytes=N/);
   assert.equal((await post(`${served.ntfy.url}/chat`, "eve")).status, 429);
-  assert.equal((await post(url, "ann")).status, 201);
+  assert.equal((await post(url, "ann")).status, 200);
   await served.untilLimited("bytes");
 });
 
@@ -77,7 +77,7 @@ Deno.test("each line of a batch counts as an event, and a full token has no limi
   for (const token of ["eve", "eve", "root", "root"]) {
     statuses.push((await postBatch(served.hub.url, token, Array(1000).fill({}))).status);
   }
-  assert.deepEqual(statuses, [201, 429, 201, 201]);
+  assert.deepEqual(statuses, [200, 429, 200, 200]);
   assert.equal(served.hub.hub.stats.published, 3000);
 });
 
@@ -153,10 +153,10 @@ Deno.test("the unfinished uploads of a name are limited, and hold up no other us
   }
   const uploads = Array.from({ length: 7 }, () => post(url, "eve", ReadableStream.from(generateBody())));
   await served.untilLimited("connections");
-  assert.equal((await post(url, "ann", LONG_TEXT)).status, 201);
+  assert.equal((await post(url, "ann", LONG_TEXT)).status, 200);
   finish.resolve();
   const results = await Promise.allSettled(uploads);
-  assert.equal(results.filter((result) => result.status === "fulfilled" && result.value.status === 201).length, 6);
+  assert.equal(results.filter((result) => result.status === "fulfilled" && result.value.status === 200).length, 6);
 });
 
 for (const scheme of ["dir:", "sqlite:"]) {
@@ -168,7 +168,7 @@ for (const scheme of ["dir:", "sqlite:"]) {
       const lines = Array.from({ length: 300 }, (_, payload) => ({ payload, cron: "0 0 1 1 *", tz: "UTC" }));
       const { status, headers } = await postBatch(served.hub.url, "eve", lines);
       assert.deepEqual([status, headers.get("retry-after")], [429, "5"]);
-      assert.equal((await postBatch(served.hub.url, "eve", [lines[0]])).status, 201, "it replaces itself");
+      assert.equal((await postBatch(served.hub.url, "eve", [lines[0]])).status, 200, "it replaces itself");
     }
     await using served = await serve({ schedules: 5 }, address);
     const eve = served.connect("eve");
@@ -219,7 +219,7 @@ Deno.test("ollie hub takes --limit for all names and for one, and no name gets a
   const streams = [];
   for (const name of names) streams.push(await send(`${hub.url}/sub/chat`, name));
   for (const stream of streams) await stream.body?.cancel();
-  assert.deepEqual([...responses, ...streams].map(({ status }) => status), [201, 429, 201, 201, 200, 429, 200, 429]);
+  assert.deepEqual([...responses, ...streams].map(({ status }) => status), [200, 429, 200, 200, 200, 429, 200, 429]);
   assert.match((await ollie(["hub", "--tokens", tokens, "--limit", "event=1"])).stderr, /takes limits such as events=/);
 });
 

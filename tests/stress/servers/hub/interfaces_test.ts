@@ -72,7 +72,7 @@ class Faces implements AsyncDisposable {
     },
     "POST": async (payload) => {
       const response = await fetch(`${this.#hub.url}/pub/p`, { method: "POST", body: payload.slice() });
-      assert.equal(response.status, 201);
+      assert.equal(response.status, 200);
       await response.body?.cancel();
     },
     "the directory": async (payload) => {

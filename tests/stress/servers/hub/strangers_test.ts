@@ -79,7 +79,7 @@ Deno.test("a hub without free file descriptors reports it once, serves its clien
   assert.equal((await before.hear()).payload, "red");
   assert.equal((await after.hear()).payload, "red");
   const response = await fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body: "green" });
-  assert.equal((await response.text(), response.status), 201);
+  assert.equal((await response.text(), response.status), 200);
   assert.equal((await before.hear()).payload, "green");
   running.signal("SIGTERM");
   assert.equal((await running.status).code, 0);
@@ -309,7 +309,7 @@ Deno.test("a body in 200,000 chunks is received, and takes the memory of one bod
   await hub.metric("sockets");
   assert(hub.memory - before < 50_000_000, `${hub.memory - before} bytes more than before`);
   await writeAll(client, utf8.encode("0\r\n\r\n"));
-  assert.match(await responses.takeUntil("}\n") ?? "", /^HTTP\/1.1 201 /);
+  assert.match(await responses.takeUntil("}\n") ?? "", /^HTTP\/1.1 200 /);
 });
 
 Deno.test("unfinished messages and bodies do not stop other clients from sending theirs", async () => {
@@ -329,7 +329,7 @@ Deno.test("unfinished messages and bodies do not stop other clients from sending
     await peer.say({ type: "color", payload });
     assert.equal((await peer.hear()).payload, payload);
     const response = await fetch(`${hub.url}/pub/color`, { method: "POST", body: payload });
-    assert.equal((await response.text(), response.status), 201);
+    assert.equal((await response.text(), response.status), 200);
     assert.equal((await peer.hear()).payload, payload);
   } finally {
     for (const peer of peers) peer[Symbol.dispose]();

@@ -99,7 +99,7 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
     const request = { method: "POST", body: id, headers: { "x-github-delivery": id } };
     const response = await fetch(new URL(`/pub/${id.split(".")[0]}`, address), request);
     const answer = await response.text();
-    assert.equal(response.status, 201, answer);
+    assert.equal(response.status, 200, answer);
     ledger.acknowledged.add(id);
   };
   const postNew = (topic: string) => {

@@ -113,7 +113,7 @@ Deno.test("no reader sees an event before the end of its sync", async () => {
   await gate.awaitSync(hub.pid);
   assert.deepEqual([await readTexts(bus), await bus.groups.jobs("g")], [[], []]);
   gate.open();
-  assert.match(await posting, /^201/);
+  assert.match(await posting, /^200/);
   assert.match(await hub.request("/sub/a?replay=all&until=now"), /held/);
 });
 
@@ -172,7 +172,7 @@ for (const situation of ["beside a subscriber", "after an event without a sync",
     if (subscriber) assert.match((await subscriber.stderr.rest()).join(), /the disk has failed to sync/);
     await using hub = await startHub(address);
     const numbers = Array.from({ length: 50 }, (_, n) => `${n}`);
-    for (const number of numbers) assert.match(await hub.post(number), /^201/);
+    for (const number of numbers) assert.match(await hub.post(number), /^200/);
     await disk.cut(hub.pid);
     await disk.restart();
     await using bus = new SqliteBus(`${disk.path}/bus.db`);
@@ -212,7 +212,7 @@ Deno.test("synced events survive a power cut right after the failed sync of an e
   const address = `sqlite:${disk.path}/bus.db`;
   {
     await using hub = await startHub(address);
-    assert.match(await hub.post("synced"), /^201/);
+    assert.match(await hub.post("synced"), /^200/);
     await using unsynced = new Running([...OLLIE, "pub", "--no-sync", "-l", "-v", address, "b"]);
     await unsynced.write("the first commit of a process is always synced\n");
     await unsynced.stdout.next();
@@ -246,7 +246,7 @@ Deno.test("when the disk has lost an event without a sync, the remedy of the err
   const path = `${disk.path}/bus.db`;
   {
     await using hub = await startHub(`sqlite:${path}`);
-    assert.match(await hub.post("synced"), /^201/);
+    assert.match(await hub.post("synced"), /^200/);
     await using unsynced = new Running([...OLLIE, "pub", "--no-sync", "-l", "-v", `sqlite:${path}`, "b"]);
     await unsynced.write("first\n");
     await unsynced.stdout.next();
