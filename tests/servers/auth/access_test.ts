@@ -223,7 +223,7 @@ Deno.test("a page of an allowed origin can read answers and errors, and needs a 
       ["POST", "/pub/a..b", "all-1", 400],
       ["POST", "/pub/color", "wrong", 401],
       ["POST", "/pub/number", "pub.2", 403],
-      ["GET", "/pub/color", "all-1", 405],
+      ["DELETE", "/pub/color", "all-1", 405],
       ["GET", "/metrics", "all-1", 200],
       ["GET", "/nothing", "all-1", 404],
     ] as const

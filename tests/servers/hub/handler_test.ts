@@ -40,6 +40,7 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
   await using remote = await openRawBus(`ws://${host}/bus/`);
   await using colors = remote.subscribe("color");
   await colors.ready;
+  assert.equal((await ask(`http://${host}/bus/pub/color`, { method: "HEAD" }))[0], 200);
   assert.equal((await ask(`http://${host}/bus/pub/color`, { method: "POST", body: "red" }))[0], 200);
   assert.deepEqual(await takeTexts(colors, 1), ["red"]);
   assert.deepEqual(await ask(`http://${host}/bus/last/color`), [200, "red"]);

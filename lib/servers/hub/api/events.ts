@@ -27,6 +27,7 @@ import {
   describe,
   describeOptional,
   type Members,
+  TEXT_CONTENT,
   TIME,
   WORD,
 } from "./schemas.ts";
@@ -235,6 +236,19 @@ export const PUBLISH = {
   responses: { 200: { description: "The bus has taken the event.", content: { "application/json": RECEIPT } } },
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },
   plain: { body: { description: "The payload. `POST /pub` takes text and bytes, too.", content: JSON_CONTENT } },
+} satisfies Operation;
+
+/** `GET /pub/TOPIC`. */
+export const CHECK_WEBHOOK = {
+  operationId: "checkWebhook",
+  method: "GET",
+  path: PUBLISH.path,
+  tag: "events",
+  summary: "Check a webhook's URL, without publishing",
+  description: "Some senders save a URL only if `GET` or `HEAD` gets 200. The hub checks neither token nor topic.",
+  security: "none",
+  params: TOPIC_PATH,
+  responses: { 200: { description: "A reminder to use `POST`.", content: TEXT_CONTENT } },
 } satisfies Operation;
 
 /** Maximum number of events in a batch. It bounds the response. */

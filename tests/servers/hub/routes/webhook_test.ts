@@ -110,6 +110,20 @@ Deno.test("a page is not asked for a password, and the one that it sends for a p
 });
 
 for (const transport of ["deno", "ws"] as const) {
+  Deno.test(`a check of a URL gets the same 200 for any token and topic, on ${transport}`, async () => {
+    await using hub = await served(transport);
+    const targets = [PLAIN, GITHUB, "/pub/hook.a", "/pub/hook.a?token=unknown", "/pub/a..b?token=all-t0ken&due=never"];
+    for (const [method, text] of [["GET", "nothing was published; use POST\n"], ["HEAD", ""]]) {
+      for (const target of targets) {
+        for (const headers of [{}, basic("any:plain+t0ken"), basic("any:unknown")]) {
+          const response = await fetch(hub.hub.url + target, { method, headers });
+          assert.deepEqual([response.status, await response.text()], [200, text], `${method} ${target}`);
+        }
+      }
+    }
+    assert.deepEqual([await hub.stored(), hub.logged], [[], []]);
+  });
+
   Deno.test(`no log, response, metric or event has a token or a secret, on ${transport}`, async () => {
     await using hub = await served(transport);
     const copies = { "x-request-uri": "/pub/hook.a?token=github%2Dt0ken", "x-copy": "github-t0ken" };
