@@ -266,7 +266,7 @@ export const REFUSED: Readonly<Record<string, readonly Difference[]>> = {
   "publishing by GET without a token": ["publish", "send", "trigger"]
     .map((path) => [send(`GET /TOPIC/${path}`), 200, 403, /by GET without a token/]),
   "the Matrix gateway": [[send("GET /_matrix/push/v1/notify"), 200, 404, /no Matrix gateway/]],
-  "accounts": [[send("GET /v1/account"), 200, 404, /no accounts/]],
+  "accounts": [[send("POST /v1/account/token"), 404, 403, /no accounts/]],
   "other delays in words": [[post({ at: "tomorrow at noon" }), 200, 400, /cannot delay .* "tomorrow, 10am"/]],
   "a line break in a title": [[json({ title: "one\ntwo" }), 200, 400, /title has a line break/]],
   "scheduled messages in a stream": [[send("GET /TOPIC/json?since=all&sched=1"), 200, 400, /scheduled .* poll=1/]],
