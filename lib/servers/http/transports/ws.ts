@@ -85,7 +85,10 @@ export function serveOnWs(
   };
 }
 
-/** A connection, with the state for its timeouts. */
+/**
+ * A connection, with the state for its timeouts. They count the checks that find the server waiting for the client. So
+ * they stand still while the event loop is blocked, and while received bytes wait for their turn.
+ */
 class HttpConnection extends NodeStream {
   readonly handle: Handler<WsSocket>;
   /** Number of requests that have not been answered. */
@@ -98,8 +101,10 @@ class HttpConnection extends NodeStream {
   phaseStartedAt = realTime.now();
   bytesReadAtPhaseStart = 0;
   socket: WsSocket | undefined;
-  /** When a check last found that the client had read something, or had nothing to read. */
-  #lastSendProgressAt = this.phaseStartedAt;
+  /** How long the server has waited for the client in this phase, in milliseconds. */
+  #waitedMs = 0;
+  /** How long the client has read nothing of the bytes that wait for it, in milliseconds. */
+  #stalledMs = 0;
   #bytesSentAtLastCheck = 0;
 
   constructor(stream: DuplexStream, sendBudget: SendBufferBudget, handle: Handler<WsSocket>) {
@@ -109,8 +114,12 @@ class HttpConnection extends NodeStream {
 
   /** Whether the server waits for the client: to send a request or its body, to read a response, or to close. */
   get isWaitingForClient(): boolean {
-    return this.#hasSentAll || this.request?.complete !== true ||
-      realTime.now() - this.#lastSendProgressAt > EVICTABLE_STALL_MS;
+    return this.#hasSentAll || this.request?.complete !== true || this.#stalledMs >= EVICTABLE_STALL_MS;
+  }
+
+  /** How long the server itself has delayed the head of the next request, in whole milliseconds. */
+  get headDelayMs(): number {
+    return this.request === undefined ? Math.ceil(realTime.now() - this.phaseStartedAt) - this.#waitedMs : 0;
   }
 
   /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
@@ -122,15 +131,18 @@ class HttpConnection extends NodeStream {
     this.request = request;
     this.phaseStartedAt = realTime.now();
     this.bytesReadAtPhaseStart = this.bytesRead;
+    this.#waitedMs = 0;
   }
 
-  checkTimeouts(now: number): void {
-    if (this.writableLength === 0 || this.bytesSent > this.#bytesSentAtLastCheck) this.#lastSendProgressAt = now;
+  checkTimeouts(): void {
+    const isRequestQueued = this.request === undefined && this.pendingRequests > 0;
+    if (this.#hasSentAll || (this.isReading && !isRequestQueued)) this.#waitedMs += TIMEOUT_CHECK_INTERVAL_MS;
+    const isStalled = this.writableLength > 0 && this.bytesSent === this.#bytesSentAtLastCheck;
+    this.#stalledMs = isStalled ? this.#stalledMs + TIMEOUT_CHECK_INTERVAL_MS : 0;
     this.#bytesSentAtLastCheck = this.bytesSent;
-    if (now - this.#lastSendProgressAt > KEEP_ALIVE_TIMEOUT_MS) {
-      this.dropConnection("the client has read nothing for a minute");
-    } else if (this.socket !== undefined) this.socket.checkTimeouts(now);
-    else this.#checkRequest(now - this.phaseStartedAt);
+    if (this.#stalledMs > KEEP_ALIVE_TIMEOUT_MS) this.dropConnection("the client has read nothing for a minute");
+    else if (this.socket !== undefined) this.socket.checkTimeouts(this.#waitedMs);
+    else this.#checkRequest(this.#waitedMs);
   }
 
   #checkRequest(elapsedMs: number): void {
@@ -164,7 +176,6 @@ export class WsConnections {
   readonly #logDrop: DropLog;
   readonly #server = createServer({
     maxHeaderSize: MAX_HEADER_BYTES,
-    headersTimeout: CLIENT_TIMEOUT_MS,
     requestTimeout: 0,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
@@ -172,8 +183,7 @@ export class WsConnections {
     ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => isWebSocketUpgrade(headers.upgrade) },
   });
   readonly #checkTimer = realTime.setInterval(() => {
-    const now = realTime.now();
-    for (const connection of this.#connections) connection.checkTimeouts(now);
+    for (const connection of this.#connections) connection.checkTimeouts();
   }, TIMEOUT_CHECK_INTERVAL_MS);
   #closing: PromiseWithResolvers<void> | undefined;
 
@@ -194,6 +204,10 @@ export class WsConnections {
       stream.unshift(head);
       this.#enqueue(asConnection(stream), request, undefined);
     });
+    // Only `node:http` sees where a head begins, and it has one limit for all connections. So each gets the longest
+    // delay on top. `KEEP_ALIVE_TIMEOUT_MS` still bounds the time that a client itself takes.
+    const findDelay = () => this.#httpConnections.values().reduce((max, each) => Math.max(max, each.headDelayMs), 0);
+    Object.defineProperty(this.#server, "headersTimeout", { get: () => CLIENT_TIMEOUT_MS + findDelay() });
     // A server that does not listen closes each connection after one response, and has no timer for `headersTimeout`.
     Object.defineProperties(this.#server, { listening: { value: true }, httpAllowHalfOpen: { value: true } });
     this.#server.emit("listening");

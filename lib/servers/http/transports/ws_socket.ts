@@ -11,7 +11,6 @@ import { Writable } from "node:stream";
 import type { NodeStream } from "../../../platform/network/node_stream.ts";
 import type { Ws, WsPackage } from "../../../platform/network/ws.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
-import { realTime } from "../../../platform/time/clock.ts";
 import { IDLE_TIMEOUT_MS, PING_TIMEOUT_REASON } from "./transport.ts";
 
 /** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
@@ -88,7 +87,7 @@ export class WsSocket implements MemoryOwner {
   readonly #memory: MemoryBudget;
   readonly #frames: WebSocketFrameCache;
   /** When a check last found that the client had sent something, and how much it had sent by then. */
-  #lastActivityAt = realTime.now();
+  #lastActivityAt = 0;
   #bytesReadAtLastCheck = 0;
   #hasPinged = false;
   /** Bytes of the incomplete message, without those that came in one read with the message before. */
@@ -181,15 +180,12 @@ export class WsSocket implements MemoryOwner {
     this.socket.terminate();
   }
 
-  /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `realTime.now()`. */
+  /** Pings a silent client, and enforces the time limits. `now` is the milliseconds spent waiting for the client. */
   checkTimeouts(now: number): void {
-    const { bytesRead, isReadSuspended, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
-    // The timeouts do not run while the server has paused reading.
-    if (bytesRead > this.#bytesReadAtLastCheck || isReadSuspended) {
-      [this.#lastActivityAt, this.#hasPinged] = [now, false];
-    }
+    const { bytesRead, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
+    if (bytesRead > this.#bytesReadAtLastCheck) [this.#lastActivityAt, this.#hasPinged] = [now, false];
     this.#bytesReadAtLastCheck = bytesRead;
-    this.#incompleteSince = this.#incompleteBytes > 0 && !isReadSuspended ? this.#incompleteSince ?? now : undefined;
+    this.#incompleteSince = this.#incompleteBytes > 0 ? this.#incompleteSince ?? now : undefined;
     if (now - this.#lastActivityAt > idleMs) {
       this.stream.dropConnection(PING_TIMEOUT_REASON);
     } else if (isTransferTooSlow(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
