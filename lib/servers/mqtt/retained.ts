@@ -13,8 +13,9 @@ import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import type { ConnectedClient } from "./connected_client.ts";
+import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
-import { type FeedEntry, type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
+import { type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
 import type { SessionSubscription } from "./sessions.ts";
 import { reserveEvent } from "./stored_range.ts";
 
@@ -27,30 +28,27 @@ const MAX_SEARCHED_SUBSCRIPTIONS = 8;
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
 const MAX_SENT_EVENTS = 1000;
 
-/** When a SUBSCRIBE has arrived: by the clock, and among the events. */
-interface Arrival {
+/** When a subscription has asked for the retained messages: by the clock, and among the events. */
+interface RetainedRequest {
   readonly epochMs: number;
   readonly mark: Mark;
+  /** Whether the client has the SUBACK or the CONNACK, which must come first. */
+  isAnswered: boolean;
 }
 
 /** The searches for retained events of one connection. */
 export class RetainedSender implements Sender {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
-  /** The SUBSCRIBE that has no SUBACK yet. */
-  #unanswered: Arrival | undefined;
-  /** The subscriptions that wait for a search, the oldest first. */
-  readonly #waiting = new Map<SessionSubscription, Arrival>();
-  /** The subscriptions of the running search, the oldest first. */
-  #searching = new Map<SessionSubscription, Arrival>();
-  /** The topics of the live events that those subscriptions have received, each with the count after its last one. */
+  /** The requests whose search has yet to finish, the oldest first. */
+  readonly #requests = new Map<SessionSubscription, RetainedRequest>();
+  /** The requests of the running search. */
+  #searching = new Map<SessionSubscription, RetainedRequest>();
+  /** The topics of the live events since those requests, each with the count after its last event. */
   readonly #liveCounts = new Map<string, number>();
-  #isRunning = false;
-  #searchCount = 0;
-  /** The number of the last search of each subscription. */
-  readonly #lastSearches = new WeakMap<SessionSubscription, number>();
   /** The recent events that a search has sent, by their topics. The feed may offer them again. */
-  readonly #sentEvents = new Map<string, { readonly id: string; readonly search: number }>();
+  readonly #sentEvents = new Map<string, { readonly id: string; readonly receivers: WeakSet<SessionSubscription> }>();
+  #isRunning = false;
   #query: RawSubscription | undefined;
   /** Retries the event that backpressure has blocked. */
   #retry: (() => void) | undefined;
@@ -60,56 +58,48 @@ export class RetainedSender implements Sender {
     this.#outbox = outbox;
   }
 
-  /**
-   * Returns a function to call after the SUBACK. It sends the retained messages of those subscriptions that want them,
-   * and then resumes the route of each.
-   */
-  prepare(subscriptions: readonly SessionSubscription[]): () => void {
-    const arrival = this.#unanswered = { epochMs: Date.now(), mark: this.#client.host.router.mark };
-    return () => {
-      this.#unanswered = undefined;
-      for (const subscription of subscriptions) {
-        this.#waiting.delete(subscription);
-        if (subscription.retained === "none") subscription.feed.resumeRoute(subscription.route);
-        else if (subscription.retained === "wanted") this.#waiting.set(subscription, arrival);
-      }
-      if (!this.#isRunning) this.#searchAll().catch(this.#client.fail);
-    };
+  /** Records that a subscription wants the retained messages, at this place among the events. */
+  request(subscription: SessionSubscription): void {
+    subscription.wantsRetained = true;
+    this.#requests.delete(subscription);
+    this.#requests.set(subscription, { epochMs: Date.now(), mark: this.#client.host.router.mark, isAnswered: false });
+  }
+
+  /** Sends the retained messages of those subscriptions that want them, and then resumes the route of each. */
+  send(subscriptions: readonly SessionSubscription[]): void {
+    for (const subscription of subscriptions) {
+      const request = this.#requests.get(subscription);
+      if (request === undefined) subscription.feed.resumeRoute(subscription.route);
+      else request.isAnswered = true;
+    }
+    if (!this.#isRunning) this.#searchAll().catch(this.#client.fail);
   }
 
   /** Returns those subscriptions that have not just received a live event as a retained message. */
   filterUnsent({ id, topic }: RawEvent, subscriptions: readonly SessionSubscription[]): readonly SessionSubscription[] {
     const sent = this.#sentEvents.get(topic);
-    return sent?.id === id ? subscriptions.filter((key) => this.#lastSearches.get(key) !== sent.search) : subscriptions;
+    return sent?.id === id ? subscriptions.filter((key) => !sent.receivers.has(key)) : subscriptions;
   }
 
   /** Records that a feed has passed a live event, which some subscriptions have received. */
-  recordLiveEvent(
-    { queued: { content: { topic } }, after }: FeedEntry,
-    received: readonly SessionSubscription[],
-  ): void {
+  recordLiveEvent({ topic }: RawEvent, { count }: Mark, receivers: readonly SessionSubscription[]): void {
     // After an older event of the topic, the client needs the retained one again. It would keep the old value.
     this.#sentEvents.delete(topic);
-    if (received.some((key) => key.retained !== "none" && this.#isAfterSubscribe(after.count, key))) {
-      this.#liveCounts.set(topic, after.count);
+    for (const receiver of receivers) {
+      const request = this.#searching.get(receiver) ?? this.#requests.get(receiver);
+      if (request !== undefined && count > request.mark.count) this.#liveCounts.set(topic, count);
     }
-  }
-
-  #isAfterSubscribe(count: number, subscription: SessionSubscription): boolean {
-    const arrival = this.#searching.get(subscription) ?? this.#waiting.get(subscription) ?? this.#unanswered;
-    return arrival !== undefined && count > arrival.mark.count;
   }
 
   /** Sends no more for a subscription. */
   cancel(subscription: SessionSubscription): void {
-    this.#waiting.delete(subscription);
+    this.#requests.delete(subscription);
     if (this.#searching.delete(subscription) && this.#searching.size === 0) this.#stopSearch();
   }
 
   /** Stops. The next connection of the session repeats an unfinished search. */
   end(): void {
-    for (const subscription of this.#searching.keys()) subscription.retained = "wanted";
-    this.#waiting.clear();
+    this.#requests.clear();
     this.#searching.clear();
     this.#stopSearch();
   }
@@ -125,38 +115,32 @@ export class RetainedSender implements Sender {
 
   async #searchAll(): Promise<void> {
     this.#isRunning = true;
-    while (this.#waiting.size > 0) {
-      const [[{ feed }, { mark }]] = this.#waiting;
-      const oldest = [...this.#waiting.entries().take(MAX_SEARCHED_SUBSCRIPTIONS)];
-      this.#searching = new Map(oldest.filter(([, { mark }]) => feed.hasPassed(mark)));
-      await (this.#searching.size > 0 ? this.#search() : feed.flush(mark));
+    while (this.#requests.size > 0) {
+      const oldest = [...this.#requests.entries().take(MAX_SEARCHED_SUBSCRIPTIONS)];
+      const [{ feed }, { mark, isAnswered }] = oldest[0];
+      if (!isAnswered) break;
+      this.#searching = new Map(oldest.filter(([, { mark, isAnswered }]) => isAnswered && feed.hasPassed(mark)));
+      await (this.#searching.size > 0 ? this.#search(feed.options) : feed.flush(mark));
       if (isTurnOver()) await waitForTurn();
     }
-    if (this.#unanswered === undefined) this.#liveCounts.clear();
-    this.#query = undefined;
+    if (this.#requests.size === 0) this.#liveCounts.clear();
     this.#isRunning = false;
   }
 
-  async #search(): Promise<void> {
-    this.#searchCount++;
-    const subscriptions = [...this.#searching.keys()];
-    for (const subscription of subscriptions) {
-      this.#waiting.delete(subscription);
-      this.#lastSearches.set(subscription, this.#searchCount);
-      subscription.retained = "searching";
-    }
-    const { filters, index } = planQuery(subscriptions.map(({ route }) => route));
-    const { bus, onMissed } = subscriptions[0].feed.options;
+  async #search({ bus, onMissed }: FeedOptions): Promise<void> {
+    const { filters, index } = planQuery(Array.from(this.#searching.keys(), ({ route }) => route));
     const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
     const query = this.#query = bus.subscribe(filters, options);
     while (await this.#sendNext(query, index)) if (isTurnOver()) await waitForTurn();
-    for (const subscription of this.#searching.keys()) {
+    for (const [subscription, request] of this.#searching) {
       // The client may have repeated the subscription meanwhile.
-      if (subscription.retained === "wanted") continue;
-      subscription.retained = "none";
+      if (this.#requests.get(subscription) !== request) continue;
+      this.#requests.delete(subscription);
+      subscription.wantsRetained = false;
       subscription.feed.resumeRoute(subscription.route);
     }
     this.#searching.clear();
+    this.#query = undefined;
   }
 
   /** Returns whether more may follow. A `for await` would hold each event, uncounted, until the next one is read. */
@@ -189,14 +173,14 @@ export class RetainedSender implements Sender {
     const isRecent = oldest !== undefined && parseEpochMs(time) >= oldest.epochMs - CLOCK_TOLERANCE_MS;
     // The feed will deliver it after the older values, which it must not overtake.
     const queuedRoutes = isRecent ? session.feed?.findRoutesBehindOlder(event) : undefined;
+    const liveCount = this.#liveCounts.get(topic) ?? 0;
     const subscriptions = session.findSubscriptions(routes).filter((key) =>
-      this.#searching.has(key) && !queuedRoutes?.includes(key.route) &&
-      !this.#isAfterSubscribe(this.#liveCounts.get(topic) ?? 0, key)
+      liveCount <= (this.#searching.get(key)?.mark.count ?? -1) && !queuedRoutes?.includes(key.route)
     );
     const result = this.#outbox.offer(event, subscriptions, "retained", this);
     if (result !== "taken") return result === "declined";
     if (isRecent) {
-      const [oldestTopic] = this.#sentEvents.set(topic, { id, search: this.#searchCount }).keys();
+      const [oldestTopic] = this.#sentEvents.set(topic, { id, receivers: new WeakSet(subscriptions) }).keys();
       if (this.#sentEvents.size > MAX_SENT_EVENTS) this.#sentEvents.delete(oldestTopic);
     }
     return true;

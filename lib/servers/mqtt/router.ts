@@ -38,11 +38,12 @@ interface Source {
 export class Router {
   /** The memory budget for the queues of all feeds. */
   readonly backlog: Backlog;
+  /** The mark after the events that the feeds have received. After a failure, the router resumes there. */
+  mark: Mark = { count: 0, maxTime: "", position: undefined };
   readonly #bus: RawBus;
   readonly #routes = new Set<Route>();
   readonly #index = new RouteIndex(MAX_CACHED_ROUTES);
   #source: Source | undefined;
-  #mark: Mark = { count: 0, maxTime: "", position: undefined };
   /** Whether the router has yet to read the events since a failure. They are not for new routes. */
   #isRecovering = false;
   #batchBytes = 0;
@@ -50,11 +51,6 @@ export class Router {
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.backlog = Tap.find(bus)?.backlog ?? new Backlog(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
-  }
-
-  /** The mark after the events that the feeds have received. After a failure, the router resumes there. */
-  get mark(): Mark {
-    return this.#mark;
   }
 
   /**
@@ -67,7 +63,7 @@ export class Router {
     const source = this.#source ??= this.#start();
     this.#routes.add(route);
     if (this.#isRecovering) await source.ready.promise;
-    route.start ??= this.#mark;
+    route.start ??= this.mark;
     this.resume([route]);
     const selection = await source.ready.promise;
     if (selection === undefined || !this.#routes.has(route)) return;
@@ -104,7 +100,7 @@ export class Router {
   }
 
   #setPosition(position: Position | undefined): void {
-    this.#mark = { ...this.#mark, position };
+    this.mark = { ...this.mark, position };
   }
 
   #start(): Source {
@@ -125,11 +121,11 @@ export class Router {
       tap.listen((event) => this.#route(event, undefined), signal);
       return source.ready.resolve(undefined);
     }
-    if (this.#mark.position !== undefined) await this.#recover(this.#mark.position, signal);
+    if (this.mark.position !== undefined) await this.#recover(this.mark.position, signal);
     if (signal.aborted) return source.ready.resolve(undefined);
     this.#isRecovering = false;
     const options = this.#createOptions(signal);
-    const after = this.#mark.position;
+    const after = this.mark.position;
     // A selection cannot begin at a position.
     source.selection = bus.capabilities.select && after === undefined ? bus.select(options) : undefined;
     const events = source.selection ??
@@ -171,7 +167,7 @@ export class Router {
   async #routeNext(events: RawSubscription, signal: AbortSignal): Promise<boolean> {
     const { value: event } = await events.next();
     if (event === undefined || signal.aborted) return false;
-    if (events === this.#source?.selection) this.#mark.nextSelectedTime = event.time;
+    if (events === this.#source?.selection) this.mark.nextSelectedTime = event.time;
     const { position } = events;
     const queued = new QueuedEvent(event);
     this.#route(queued, position);
@@ -185,9 +181,9 @@ export class Router {
   /** @param position the position after the event */
   #route(event: QueuedEvent<RawEvent>, position: Position | undefined): void {
     const { topic, time } = event.content;
-    const before = this.#mark;
+    const before = this.mark;
     const maxTime = time > before.maxTime ? time : before.maxTime;
-    const after = this.#mark = { count: before.count + 1, maxTime, position };
+    const after = this.mark = { count: before.count + 1, maxTime, position };
     const routesByFeed = this.#index.matchByFeed(topic);
     if (routesByFeed.size === 0) return;
     const queued = detachPayload(event);
@@ -197,7 +193,7 @@ export class Router {
   /** Disconnects the subscribers. Their sessions miss nothing if the router can resume. */
   #fail(error: unknown): void {
     this.#source = undefined;
-    this.#isRecovering = this.#mark.position !== undefined;
+    this.#isRecovering = this.mark.position !== undefined;
     if (!this.#isRecovering && error instanceof BusError) this.#reportMissed(error, undefined);
     for (const feed of listFeeds(this.#routes)) feed.fail(error);
   }

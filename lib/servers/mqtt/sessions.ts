@@ -35,8 +35,8 @@ export interface SubscriptionOptions {
 export interface SessionSubscription extends RouteLease {
   /** The options of the last SUBSCRIBE. */
   options: SubscriptionOptions;
-  /** Whether the client is yet to receive the retained messages, and whether a search for them runs. */
-  retained: "none" | "wanted" | "searching";
+  /** Whether the client has yet to receive the retained messages. */
+  wantsRetained: boolean;
 }
 
 /** The flags of a message, and where the bus has its event. */
