@@ -86,7 +86,7 @@ Deno.test("each interface writes strict JSON with the exact bytes when payloads 
     });
   }
   const others = {
-    "Server-Sent Events": `curl -s '${hub}/sub/t?replay=all&until=now' | sed -n 's/^data: //p'`,
+    "Server-Sent Events": `curl -s '${hub}/sub/t?replay=all&until=now' | sed -n '/^event: /,/^$/d; s/^data: //p'`,
     "CloudEvents": `curl -s '${hub}/sub/t?format=cloudevents&replay=all&until=now'`,
     "ntfy": `curl -s '${ntfy}/t/json?poll=1'`,
   };

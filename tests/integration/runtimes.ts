@@ -22,3 +22,10 @@ export const bun = `${modules}/.bin/bun`;
 
 /** The executables of the runtimes that the npm package supports, by name. */
 export const RUNTIMES = { "Node 22": node, "Node 26": `${install([NEWEST_NODE])}/.bin/node`, Bun: bun };
+
+/** Installs version 3 of `eventsource` apart from the other packages, since npx ignores an alias. Returns its path. */
+export function installEventSource3(): string {
+  return `${install(["eventsource@3.0.7"])}/eventsource`;
+}
+
+if (import.meta.main) installEventSource3();

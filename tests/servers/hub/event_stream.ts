@@ -28,7 +28,7 @@ export class EventStream implements AsyncDisposable {
   readonly response: Response;
   readonly #reader: ReadableStreamDefaultReader<string>;
   #unread = "";
-  /** The last `id` field, also of a block without data. An `EventSource` sends it when it reconnects. */
+  /** The last `id` field, also of a `__position`. An `EventSource` sends it when it reconnects. */
   lastId = "";
 
   private constructor(response: Response) {
@@ -48,11 +48,13 @@ export class EventStream implements AsyncDisposable {
     const response = await fetch(url, { headers });
     if (response.status !== 200) throw new Error(`${response.status}: ${(await response.text()).trimEnd()}`);
     const stream = new EventStream(response);
-    await stream.#block();
+    while (!/^retry: \d+\n/m.test(stream.#unread) && await stream.#read());
+    // Not every stream begins with a position.
+    if (/^retry: \d+\nid: /m.test(stream.#unread)) await stream.#block();
     return stream;
   }
 
-  /** Returns the next event. Skips comments and blocks without data. */
+  /** Returns the next event. Skips comments and positions. */
   async event(): Promise<StreamedEvent> {
     return await this.next() ?? Promise.reject(new Error("the stream ended before another event"));
   }
@@ -60,19 +62,24 @@ export class EventStream implements AsyncDisposable {
   /** Returns the next event; `undefined` at the end of the stream. */
   async next(): Promise<StreamedEvent | undefined> {
     for (let block; (block = await this.#block()) !== undefined;) {
-      if (block.data === undefined) continue;
-      const { data, event = "message", id } = block;
+      const { data = assert.fail("a block has no data"), event = "message", id } = block;
+      if (event === "__position") continue;
       return { data, event, id, eventId: JSON.parse(data).at };
     }
     return undefined;
   }
 
+  /** Reads a chunk. Returns `false` at the end of the stream. */
+  async #read(): Promise<boolean> {
+    const { value, done } = await within(this.#reader.read().catch(() => ({ value: "", done: true })), "more events");
+    this.#unread += value ?? "";
+    return !done;
+  }
+
   async #block(): Promise<Record<string, string | undefined> | undefined> {
     let end;
     while ((end = this.#unread.indexOf("\n\n")) < 0) {
-      const { value, done } = await within(this.#reader.read().catch(() => ({ value: "", done: true })), "more events");
-      if (done) return undefined;
-      this.#unread += value;
+      if (!await this.#read()) return undefined;
     }
     const fields: Record<string, string | undefined> = {};
     for (const line of this.#unread.slice(0, end).split("\n")) {

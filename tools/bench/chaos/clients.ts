@@ -118,7 +118,7 @@ export async function followEventStream(
       for await (const blocks of readEventStream(response)) {
         for (const { id, event, data } of blocks) {
           if (id !== undefined) history.positions.push(id);
-          if (data === undefined || event === "__error") continue;
+          if (data === undefined || event === "__position" || event === "__error") continue;
           const { at, payload, reason } = JSON.parse(data);
           if (event === "__gap") history.gaps.push(reason);
           else history.add({ id: at, payload });

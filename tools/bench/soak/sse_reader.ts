@@ -13,7 +13,8 @@ let retryMs = 1000;
 function applyBlock(fields: Block): object | undefined {
   if (fields.retry !== undefined) retryMs = Number(fields.retry);
   if (fields.id !== undefined) lastId = fields.id;
-  if (fields.data === undefined) return fields.id === undefined ? undefined : { position: lastId };
+  if (fields.data === undefined) return undefined;
+  if (fields.event === "__position") return { position: lastId };
   if (fields.event === "__gap") return { gap: JSON.parse(fields.data).reason, position: lastId };
   if (fields.event === "__error") return { error: fields.data };
   return { id: JSON.parse(fields.data).at, position: lastId };

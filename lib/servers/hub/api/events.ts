@@ -118,15 +118,16 @@ const STREAM_LINE = v.union([
 ]);
 
 const SERVER_SENT_EVENT = defineModel("ServerSentEvent", "One message of a stream for `EventSource`.", {
-  id: describeOptional(v.string(), "The position. It comes without data at the start, and while no event comes."),
+  id: describeOptional(v.string(), "The position after which to resume."),
   event: describeOptional(
     v.string(),
-    "`__gap` in place of removed events; `__error` for an unreadable event, or if the stream cannot resume.",
+    "`__position` reports the `id`, at the start and between events; `__gap` is in place of removed events; " +
+      "`__error` is for an unreadable event, or if the stream cannot resume. An event of the bus has no name.",
   ),
   data: describeOptional(
     v.string(),
     "JSON. An event is an envelope of the WebSocket protocol, with its id as `at`, and its `time`. A gap has a " +
-      "`reason`, and an error has a `code` and a `reason`.",
+      "`reason`, and an error has a `code` and a `reason`. A position has `{}`.",
   ),
 });
 

@@ -43,13 +43,12 @@ const utf8 = new TextEncoder();
 
 /**
  * Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it
- * reconnects.
+ * reconnects. No empty line follows a lone comment or `retry`, since some clients would report an empty message.
  */
 const SERVER_SENT_EVENTS: Omit<StreamFormat, "event"> = {
   contentType: "text/event-stream",
-  heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${formatIdField(position)}\n`),
-  // An EventSource remembers an id without data, too.
-  begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatIdField(position)}\n`),
+  heartbeat: (position) => utf8.encode(formatPositionEvent(position) ?? ":\n"),
+  begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatPositionEvent(position) ?? ""}`),
   gap: (gap, position, isPrivate) => encodeControlEvent("__gap", toGapReport(gap, isPrivate), position),
   error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
 };
@@ -60,6 +59,11 @@ function encodeControlEvent<Type extends HubMessageType>(
   position?: Position,
 ): Uint8Array {
   return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
+}
+
+/** Formats a position as an event with data. Firefox and npm's `eventsource` forget an id that has no data. */
+function formatPositionEvent(position: Position | undefined): string | undefined {
+  return position === undefined ? undefined : `${formatIdField(position)}event: __position\ndata: {}\n\n`;
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */

@@ -7,13 +7,14 @@ import { fileURLToPath } from "node:url";
 import { AGREEMENT, OFFER } from "../../../../lib/protocols/hub/agreement.ts";
 import { DirectoryBus, HubBus } from "../../../../lib/backends/mod.ts";
 import { BareServer } from "../../../servers/hub/bare_server.ts";
+import { MISSED_PAYLOAD, serveCutStream } from "../../../servers/hub/cut_stream.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { RestartedHub } from "../../../servers/hub/running_hub.ts";
 import { Running } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { bun, modules, node } from "../../runtimes.ts";
+import { bun, installEventSource3, modules, node } from "../../runtimes.ts";
 
 /** Starts one of the programs in `clients/`. */
 function start(runtime: string, program: string, ...args: readonly string[]): Running {
@@ -121,6 +122,18 @@ Deno.test("npm eventsource resumes after a kill of the hub and misses no event",
     assert.equal(await heard(), `${round} while it is away`);
   }
 });
+
+for (const version of [3, 4]) {
+  Deno.test(`npm eventsource ${version} misses no event when its stream is cut before the first one`, async () => {
+    using directory = temporaryDirectory();
+    await using hub = await HubProcess.start(directory.path);
+    await using proxy = serveCutStream(hub.url);
+    const library = version === 3 ? installEventSource3() : "eventsource";
+    await using source = start(node, "event_source.cjs", `http://127.0.0.1:${proxy.addr.port}/sub/color`, library);
+    assert.deepEqual(await source.stdout.take(2), ["open", "open"]);
+    assert.equal(JSON.parse(await source.stdout.next() ?? "").payload, MISSED_PAYLOAD);
+  });
+}
 
 Deno.test("npm eventsource learns that it may have missed events when a hub without stored events was killed", async () => {
   await using hub = await RestartedHub.start("mem:");

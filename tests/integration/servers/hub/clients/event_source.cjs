@@ -1,5 +1,6 @@
 // Reads a hub's event stream with npm `eventsource`, which reconnects by itself. Prints each envelope.
-const { EventSource } = require("eventsource");
+// Its arguments are the URL, and perhaps the path of another version of the package.
+const { EventSource } = require(process.argv[3] ?? "eventsource");
 
 const source = new EventSource(process.argv[2]);
 source.onopen = () => console.log("open");
