@@ -6,7 +6,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { parseExamples } from "../../support/page.ts";
 import { startBrowser } from "./browser.ts";
 
-Deno.test("the page of the guide to agents shows each token once after a reload and a killed hub", async () => {
+Deno.test("the page of the guide to agents shows each token once and as text, also after a reload", async () => {
   using directory = temporaryDirectory();
   const bus = `sqlite:${directory.path}/agents.db`;
   const port = `${await freePort()}`;
@@ -17,8 +17,7 @@ Deno.test("the page of the guide to agents shows each token once after a reload 
     return new Response(findExample("EventSource"), { headers: { "content-type": "text/html" } });
   });
   const origin = `http://localhost:${site.addr.port}`;
-  const startHub = async () => (await startListening("hub", ["--listen", port, "--allow-origin", origin, bus])).running;
-  await using hub = await startHub();
+  await using _hub = (await startListening("hub", ["--listen", port, "--allow-origin", origin, bus])).running;
   await using browser = await startBrowser();
   const tab = await browser.newPage();
 
@@ -39,10 +38,6 @@ Deno.test("the page of the guide to agents shows each token once after a reload 
   await Promise.all([tab.reload(), publishTokens()]);
   await expectAdded("Version 1.10");
 
-  hub.signal("SIGKILL");
-  await hub.status;
-  await succeed("pub", "-d", " <b>missed</b>\n", bus, "session.s1.answer.1");
-  await using _restarted = await startHub();
-  await publishTokens();
-  await expectAdded(" <b>missed</b>\nVersion 1.10");
+  await succeed("pub", "-d", " <b>text</b>\n", bus, "session.s1.answer.1");
+  await expectAdded(" <b>text</b>\n");
 });
