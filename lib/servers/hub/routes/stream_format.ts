@@ -36,10 +36,10 @@ const encodeCloudEventLine = memoizeLast((event, after: Position | undefined, so
   toLine(encodeCloudEventCached(event, source), after, "ollieposition")
 );
 
-/** How long an `EventSource` waits before it reconnects, in milliseconds. */
-const RECONNECT_DELAY_MS = 1000;
-
 const utf8 = new TextEncoder();
+
+/** The field that sets how long an `EventSource` waits before it reconnects, in milliseconds. */
+const RETRY_FIELD = utf8.encode("retry: 1000\n");
 
 /**
  * Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it
@@ -47,23 +47,19 @@ const utf8 = new TextEncoder();
  */
 const SERVER_SENT_EVENTS: Omit<StreamFormat, "event"> = {
   contentType: "text/event-stream",
-  heartbeat: (position) => utf8.encode(formatPositionEvent(position) ?? ":\n"),
-  begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatPositionEvent(position) ?? ""}`),
+  // A position is an event with data. Firefox and npm's `eventsource` forget an id that has no data.
+  heartbeat: (position) => position === undefined ? utf8.encode(":\n") : encodeControlEvent("__position", {}, position),
+  begin: (position) => concatBytes([RETRY_FIELD, SERVER_SENT_EVENTS.heartbeat(position)]),
   gap: (gap, position, isPrivate) => encodeControlEvent("__gap", toGapReport(gap, isPrivate), position),
   error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
 };
 
 function encodeControlEvent<Type extends HubMessageType>(
   type: Type,
-  data: HubPayload<Type>,
+  data: Omit<HubPayload<Type>, "ref">,
   position?: Position,
 ): Uint8Array {
   return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
-}
-
-/** Formats a position as an event with data. Firefox and npm's `eventsource` forget an id that has no data. */
-function formatPositionEvent(position: Position | undefined): string | undefined {
-  return position === undefined ? undefined : `${formatIdField(position)}event: __position\ndata: {}\n\n`;
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */
