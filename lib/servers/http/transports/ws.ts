@@ -13,7 +13,7 @@ import { createDropLog, type DropLog } from "../../../platform/network/drop_log.
 import { type Listener, ServerListener } from "../../../platform/network/listener.ts";
 import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
 import { loadWsPackage } from "../../../platform/network/ws.ts";
-import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
+import { errorStack } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
 import { createCeilingWarning, getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
@@ -97,10 +97,9 @@ class HttpConnection extends NodeStream {
   responsesSent: Promise<void> = Promise.resolve();
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
-  /** When the current request began, or the last one ended, and the bytes that had been received by then. */
-  phaseStartedAt = realTime.now();
-  bytesReadAtPhaseStart = 0;
   socket: WsSocket | undefined;
+  /** The bytes that had been received when the current request began, or the last one ended. */
+  #bytesReadAtPhaseStart = 0;
   /** How long the server has waited for the client in this phase, in milliseconds. */
   #waitedMs = 0;
   /** How long the client has read nothing of the bytes that wait for it, in milliseconds. */
@@ -117,11 +116,6 @@ class HttpConnection extends NodeStream {
     return this.#hasSentAll || this.request?.complete !== true || this.#stalledMs >= EVICTABLE_STALL_MS;
   }
 
-  /** How long the server itself has delayed the head of the next request, in whole milliseconds. */
-  get headDelayMs(): number {
-    return this.request === undefined ? Math.ceil(realTime.now() - this.phaseStartedAt) - this.#waitedMs : 0;
-  }
-
   /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
   get #hasSentAll(): boolean {
     return this.writableEnded && this.writableLength === 0;
@@ -129,8 +123,7 @@ class HttpConnection extends NodeStream {
 
   startPhase(request: IncomingMessage | undefined): void {
     this.request = request;
-    this.phaseStartedAt = realTime.now();
-    this.bytesReadAtPhaseStart = this.bytesRead;
+    this.#bytesReadAtPhaseStart = this.bytesRead;
     this.#waitedMs = 0;
   }
 
@@ -142,14 +135,17 @@ class HttpConnection extends NodeStream {
     this.#bytesSentAtLastCheck = this.bytesSent;
     if (this.#stalledMs > KEEP_ALIVE_TIMEOUT_MS) this.dropConnection("the client has read nothing for a minute");
     else if (this.socket !== undefined) this.socket.checkTimeouts(this.#waitedMs);
-    else this.#checkRequest(this.#waitedMs);
+    else this.#checkRequest();
   }
 
-  #checkRequest(elapsedMs: number): void {
-    if (this.#hasSentAll || this.request === undefined) {
+  #checkRequest(): void {
+    // Only `node:http` sees where a later head begins, so its time counts as idle time.
+    const isBetweenRequests = this.request === undefined && this.#bytesReadAtPhaseStart > 0;
+    const bodyBytes = this.request === undefined ? 0 : this.bytesRead - this.#bytesReadAtPhaseStart;
+    if (this.#hasSentAll || isBetweenRequests) {
       // An idle connection costs its client nothing when it closes, so this is not logged.
-      if (elapsedMs > (this.#hasSentAll ? CLIENT_TIMEOUT_MS : KEEP_ALIVE_TIMEOUT_MS)) this.destroy();
-    } else if (!this.request.complete && isTransferTooSlow(elapsedMs, this.bytesRead - this.bytesReadAtPhaseStart)) {
+      if (this.#waitedMs > (this.#hasSentAll ? CLIENT_TIMEOUT_MS : KEEP_ALIVE_TIMEOUT_MS)) this.destroy();
+    } else if (!this.request?.complete && isTransferTooSlow(this.#waitedMs, bodyBytes)) {
       this.dropConnection("the client sent its request too slowly");
     }
   }
@@ -178,7 +174,6 @@ export class WsConnections {
     maxHeaderSize: MAX_HEADER_BYTES,
     requestTimeout: 0,
     keepAliveTimeout: 0,
-    connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
     // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
     ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => isWebSocketUpgrade(headers.upgrade) },
   });
@@ -204,13 +199,8 @@ export class WsConnections {
       stream.unshift(head);
       this.#enqueue(asConnection(stream), request, undefined);
     });
-    // Only `node:http` sees where a head begins, and it has one limit for all connections. So each gets the longest
-    // delay on top. `KEEP_ALIVE_TIMEOUT_MS` still bounds the time that a client itself takes.
-    const findDelay = () => this.#httpConnections.values().reduce((max, each) => Math.max(max, each.headDelayMs), 0);
-    Object.defineProperty(this.#server, "headersTimeout", { get: () => CLIENT_TIMEOUT_MS + findDelay() });
-    // A server that does not listen closes each connection after one response, and has no timer for `headersTimeout`.
+    // A server that does not listen closes each connection after one response.
     Object.defineProperties(this.#server, { listening: { value: true }, httpAllowHalfOpen: { value: true } });
-    this.#server.emit("listening");
   }
 
   /** Number of open connections. */
@@ -248,12 +238,7 @@ export class WsConnections {
     this.#connections.add(connection);
     this.#httpConnections.add(connection);
     connection.on("close", () => this.#removeConnection(connection));
-    const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
-    connection.on("drop", logDrop);
-    connection.on("error", (error) => {
-      // `node:http` destroys the connection of such a request without an answer.
-      if (hasCode(error, "ERR_HTTP_REQUEST_TIMEOUT")) logDrop("the client sent its request too slowly");
-    });
+    connection.on("drop", (reason) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason));
     if (this.#closing !== undefined) connection.destroy();
     return connection;
   }
@@ -271,7 +256,6 @@ export class WsConnections {
     for (const connection of this.#httpConnections) if (connection.pendingRequests === 0) connection.destroy();
     if (this.#connections.size > 0) await this.#closing.promise;
     realTime.clearInterval(this.#checkTimer);
-    this.#server.close();
   }
 
   #removeConnection(connection: HttpConnection): void {

@@ -17,8 +17,6 @@ useTransport("ws");
 
 const utf8 = new TextEncoder();
 
-const TIMEOUT = "HTTP/1.1 408 Request Timeout";
-
 /** Connections that are closed at the end of the block. */
 class Connections implements Disposable {
   readonly all: Deno.TcpConn[] = [];
@@ -138,17 +136,13 @@ Deno.test("the hub closes a connection with an unfinished request, but not one t
     "a handshake without its end": handshakeText(hub.port).slice(0, -2),
     "a part of a body": `POST /pub/n HTTP/1.1\r\n${host}\r\nContent-Length: 10\r\n\r\nred`,
     "a part of a chunk": `POST /pub/n HTTP/1.1\r\n${host}\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nred`,
-    "a second request without its end": `GET /healthz HTTP/1.1\r\n${host}\r\n\r\nGET /`,
   };
   using strangers = new Connections();
   for (const text of Object.values(unfinished)) await strangers.open(hub.port, 1, text);
   const message = await RawWebSocket.connect(hub.port);
   await message.send({ opcode: OPCODE.text, fin: false, payload: '{"type":' });
   for (const [at, name] of Object.keys(unfinished).entries()) {
-    await t.step(name, async () => {
-      const said = await ending(strangers.all[at]);
-      assert.equal(said, name.startsWith("a second") ? "HTTP/1.1 200 OK" : /body|chunk/.test(name) ? "" : TIMEOUT);
-    });
+    await t.step(name, async () => assert.equal(await ending(strangers.all[at]), ""));
   }
   await t.step("an unfinished message", async () => assert.equal(await message.frame(), undefined));
   assert.equal(await hub.metric("sockets"), 1);
