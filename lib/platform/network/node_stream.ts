@@ -42,8 +42,8 @@ export class NodeStream extends Duplex {
   client = new Client();
   /** Whether only a failed read ends the stream. A peer that has left may have sent bytes that wait for their turn. */
   ignoresWriteErrors = false;
-  /** Whether a read waits for the peer. Otherwise the received bytes wait for their turn, or for their consumer. */
-  isReading = false;
+  /** Whether received bytes wait for the client's turn. */
+  isWaitingForTurn = false;
   /** Number of bytes received. */
   bytesRead = 0;
   /** Number of bytes that the kernel has accepted. */
@@ -98,9 +98,7 @@ export class NodeStream extends Duplex {
       this.#resizeReadBuffer(MIN_READ_BYTES);
       await this.#readPause;
     }
-    this.isReading = true;
     const count = await this.connection.read(this.#readBuffer);
-    this.isReading = false;
     if (count === null) return void this.push(null);
     const chunk = Buffer.from(this.#readBuffer.subarray(0, count));
     const { length } = this.#readBuffer;
@@ -110,7 +108,9 @@ export class NodeStream extends Duplex {
     this.bytesRead += count;
     // All that the bytes cause happens in the client's turn: parsing, answers to pings, and refusals.
     await runFor(this.client, async () => {
-      if (isTurnOver()) await waitForTurn();
+      this.isWaitingForTurn = isTurnOver();
+      if (this.isWaitingForTurn) await waitForTurn();
+      this.isWaitingForTurn = false;
       this.push(chunk);
     });
   }

@@ -69,7 +69,6 @@ export class PacketStream {
   #writing: Promise<void> | undefined;
   #writingSince = Infinity;
   #readingSince = Infinity;
-  #isClosed = false;
 
   /** @param drop closes the connection, for a reason */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
@@ -246,8 +245,6 @@ export class PacketStream {
 
   /** Closes the connection at once. */
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
     closeStream(this.#stream);
   }
 }

@@ -44,7 +44,7 @@ export class RetainedSender implements Sender {
   readonly #requests = new Map<SessionSubscription, RetainedRequest>();
   /** The requests of the running search. */
   #searching = new Map<SessionSubscription, RetainedRequest>();
-  /** The topics of the live events since those requests, each with the count after its last event. */
+  /** The topics of the live events since those requests, each with the {@linkcode Mark.count} after its last one. */
   readonly #liveCounts = new Map<string, number>();
   /** The recent events that a search has sent, by their topics. The feed may offer them again. */
   readonly #sentEvents = new Map<string, { readonly id: string; readonly receivers: WeakSet<SessionSubscription> }>();

@@ -23,7 +23,7 @@ export interface Mark {
   readonly maxTime: string;
   /** Its position, if the bus has positions. */
   readonly position: Position | undefined;
-  /** The time of the next event, if the router reads a selection. That may skip events after the position. */
+  /** The time of the next event, if the router reads a selection. Unselected events may lie between the two. */
   nextSelectedTime?: string;
 }
 
@@ -37,9 +37,9 @@ export interface Route {
   readonly target: RouteTarget;
   /** Whether the SUBACK or the retained messages should still come before the events. */
   isHeld: boolean;
-  /** Whether its subscription has QoS 1 or 2. Only then are its events kept while no client is connected. */
-  isDurable: boolean;
-  /** Where its events begin; `undefined` until the router has it. */
+  /** Whether its events are kept while no client is connected. A subscription with QoS 1 or 2 asks for that. */
+  keepsMissed: boolean;
+  /** Where its events begin; `undefined` until the router has it. Without `keepsMissed`, each return moves it on. */
   start?: Mark;
 }
 

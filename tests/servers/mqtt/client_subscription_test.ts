@@ -17,7 +17,7 @@ function beforeSearch(bus: RawBus, call: () => void): void {
 }
 
 for (const published of [["1"], ["1", "2"]]) {
-  Deno.test(`a client gets ${published.length} values that are retained while it subscribes once, in order`, async () => {
+  Deno.test(`a client gets each value once and in order, if ${published.join(" and ")} get retained while it subscribes`, async () => {
     await using bus = new MemoryBus();
     await using served = await serveMqtt(bus, { port: 0 });
     beforeSearch(bus, () => published.forEach((text) => bus.publish("a", text, RETAINED)));

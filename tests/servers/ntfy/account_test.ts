@@ -48,7 +48,7 @@ Deno.test("a Basic login gets its password as its token, which no cache may stor
   assert.equal(response.headers.get("cache-control"), "no-store");
 });
 
-Deno.test("no other request gets a token", async () => {
+Deno.test("a request without a plain and valid Basic login gets no token", async () => {
   await using served = serveDirectory({ tokens, anonymous: true });
   await using open = serveDirectory();
   const cookie = `ollie-${new URL(served.url).port}=ana-t0ken`;

@@ -86,8 +86,8 @@ export function serveOnWs(
 }
 
 /**
- * A connection, with the state for its timeouts. They count the checks that find the server waiting for the client. So
- * they stand still while the event loop is blocked, and while received bytes wait for their turn.
+ * A connection, with the state for its timeouts. They count the checks at which the server itself does not delay the
+ * client. So they also stand still while the event loop is blocked.
  */
 class HttpConnection extends NodeStream {
   readonly handle: Handler<WsSocket>;
@@ -128,8 +128,10 @@ class HttpConnection extends NodeStream {
   }
 
   checkTimeouts(): void {
-    const isRequestQueued = this.request === undefined && this.pendingRequests > 0;
-    if (this.#hasSentAll || (this.isReading && !isRequestQueued)) this.#waitedMs += TIMEOUT_CHECK_INTERVAL_MS;
+    // The request waits for its turn, or its body waits for the handler.
+    const isRequestDelayed = this.pendingRequests > 0 && (this.request === undefined || this.isPaused());
+    const isDelayed = isRequestDelayed || this.isWaitingForTurn || this.isReadSuspended;
+    if (this.#hasSentAll || !isDelayed) this.#waitedMs += TIMEOUT_CHECK_INTERVAL_MS;
     const isStalled = this.writableLength > 0 && this.bytesSent === this.#bytesSentAtLastCheck;
     this.#stalledMs = isStalled ? this.#stalledMs + TIMEOUT_CHECK_INTERVAL_MS : 0;
     this.#bytesSentAtLastCheck = this.bytesSent;
@@ -194,8 +196,6 @@ export class WsConnections {
     this.#server.maxHeadersCount = 2 * (MAX_HEADERS + 1);
     this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {
-      // From here on, `node:http` leaves the stream alone.
-      stream.on("error", () => {});
       stream.unshift(head);
       this.#enqueue(asConnection(stream), request, undefined);
     });
@@ -238,6 +238,8 @@ export class WsConnections {
     this.#connections.add(connection);
     this.#httpConnections.add(connection);
     connection.on("close", () => this.#removeConnection(connection));
+    // After an upgrade, `node:http` no longer handles the errors of the stream.
+    connection.on("error", () => {});
     connection.on("drop", (reason) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason));
     if (this.#closing !== undefined) connection.destroy();
     return connection;

@@ -86,7 +86,7 @@ export class WsSocket implements MemoryOwner {
   readonly stream: NodeStream;
   readonly #memory: MemoryBudget;
   readonly #frames: WebSocketFrameCache;
-  /** When a check last found that the client had sent something, and how much it had sent by then. */
+  /** The `waitedMs` of the last check that found new bytes, and how many had arrived by then. */
   #lastActivityAt = 0;
   #bytesReadAtLastCheck = 0;
   #hasPinged = false;
@@ -94,7 +94,7 @@ export class WsSocket implements MemoryOwner {
   #incompleteBytes = 0;
   /** Number of parts of the incomplete message that have memory reserved. */
   #reservedParts = 0;
-  /** When a check first found the incomplete message. */
+  /** The `waitedMs` of the check that first found the incomplete message. */
   #incompleteSince: number | undefined;
 
   constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: WebSocketFrameCache) {
@@ -180,17 +180,17 @@ export class WsSocket implements MemoryOwner {
     this.socket.terminate();
   }
 
-  /** Pings a silent client, and enforces the time limits. `now` is the milliseconds spent waiting for the client. */
-  checkTimeouts(now: number): void {
+  /** Pings a silent client, and enforces the time limits. The clock is the time spent waiting for the client. */
+  checkTimeouts(waitedMs: number): void {
     const { bytesRead, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
-    if (bytesRead > this.#bytesReadAtLastCheck) [this.#lastActivityAt, this.#hasPinged] = [now, false];
+    if (bytesRead > this.#bytesReadAtLastCheck) [this.#lastActivityAt, this.#hasPinged] = [waitedMs, false];
     this.#bytesReadAtLastCheck = bytesRead;
-    this.#incompleteSince = this.#incompleteBytes > 0 ? this.#incompleteSince ?? now : undefined;
-    if (now - this.#lastActivityAt > idleMs) {
+    this.#incompleteSince = this.#incompleteBytes > 0 ? this.#incompleteSince ?? waitedMs : undefined;
+    if (waitedMs - this.#lastActivityAt > idleMs) {
       this.stream.dropConnection(PING_TIMEOUT_REASON);
-    } else if (isTransferTooSlow(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
+    } else if (isTransferTooSlow(waitedMs - (this.#incompleteSince ?? waitedMs), this.#incompleteBytes)) {
       this.stream.dropConnection("the client sent its message too slowly");
-    } else if (now - this.#lastActivityAt > idleMs / 2 && !this.#hasPinged) {
+    } else if (waitedMs - this.#lastActivityAt > idleMs / 2 && !this.#hasPinged) {
       this.#hasPinged = true;
       this.socket.ping();
     }

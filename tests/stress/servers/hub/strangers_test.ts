@@ -152,6 +152,21 @@ Deno.test("the hub closes a connection with an unfinished request, but not one t
   assert.equal(new TextDecoder().decode(await new BytesReader(idle).rest()).match(/^HTTP\/1\.1 200/gm)?.length, 2);
 });
 
+Deno.test("the hub closes the connection of an unfinished second request, or of a body that it does not read", async (t) => {
+  await using hub = await HubProcess.start();
+  const host = `Host: 127.0.0.1:${hub.port}`;
+  const post = `POST /pub/n HTTP/1.1\r\n${host}\r\nContent-Length: 900000\r\n`;
+  using strangers = new Connections();
+  await strangers.open(hub.port, 1, `${post}\r\nred`);
+  await strangers.open(hub.port, 1, `GET /healthz HTTP/1.1\r\n${host}\r\n\r\nGET /`);
+  await strangers.open(hub.port, 1, `${post}Expect: more\r\n\r\n${"x".repeat(100_000)}`);
+  const [aborted, second, unread] = strangers.all;
+  await aborted.closeWrite();
+  await t.step("an aborted upload", async () => void await ending(aborted));
+  await t.step("a second request", async () => assert.equal(await ending(second), "HTTP/1.1 200 OK"));
+  await t.step("an unread body", async () => assert.match(await ending(unread), /^HTTP\/1.1 417 /));
+});
+
 Deno.test("unfinished TLS handshakes do not take all files that a hub can open, and other clients stay connected", async () => {
   using directory = temporaryDirectory();
   const { cert, key } = certificate(directory.path);
