@@ -58,6 +58,10 @@ export class PacketStream {
   dialect: Dialect = { protocolVersion: 4, bridgeMode: false };
   /** The memory budget for incomplete packets. It changes between two packets, once the client has logged in. */
   memory: MemoryBudget;
+  /** When the current write began, on the clock of `realTime.now()`; `Infinity` if there is none. */
+  writingSince = Infinity;
+  /** When the wait for the next bytes began, on the same clock; `Infinity` while the server is busy with a packet. */
+  readingSince = Infinity;
   readonly #stream: ByteStream;
   readonly #input: ReadBuffer;
   readonly #options: PacketStreamOptions;
@@ -67,8 +71,6 @@ export class PacketStream {
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #writing: Promise<void> | undefined;
-  #writingSince = Infinity;
-  #readingSince = Infinity;
 
   /** @param drop closes the connection, for a reason */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
@@ -77,19 +79,6 @@ export class PacketStream {
     this.#input = new ReadBuffer(stream);
     this.memory = options.preAuthMemory;
     this.#options = options;
-  }
-
-  /** When the current write began, on the clock of `realTime.now()`; `Infinity` if there is none. */
-  get writingSince(): number {
-    return this.#writingSince;
-  }
-
-  /**
-   * When the wait for the next bytes began, on the clock of `realTime.now()`; `Infinity` while the server is busy
-   * with a packet.
-   */
-  get readingSince(): number {
-    return this.#readingSince;
   }
 
   /** Whether the next packet is a short PUBLISH that has arrived completely. */
@@ -141,7 +130,7 @@ export class PacketStream {
             );
           }
           if (bytes.length >= headerBytes + remainingLength) {
-            this.#readingSince = Infinity;
+            this.readingSince = Infinity;
             // Thousands of clients can complete a packet at the same time.
             if (isTurnOver()) await waitForTurn();
             this.#input.consume(headerBytes + remainingLength);
@@ -151,7 +140,7 @@ export class PacketStream {
           if (bytes.length > MAX_UNBUDGETED_BYTES) this.#reserveMemory(bytes.length - received);
           received = bytes.length;
         }
-        this.#readingSince = realTime.now();
+        this.readingSince = realTime.now();
         if (!await this.#input.fill()) return undefined;
       }
     } finally {
@@ -222,7 +211,7 @@ export class PacketStream {
       }
     } finally {
       for (const chunk of this.#queue.splice(0)) this.#options.unread.release(chunk, this.#memoryOwner);
-      this.#writingSince = Infinity;
+      this.writingSince = Infinity;
       this.#writing = undefined;
     }
   }
@@ -232,7 +221,7 @@ export class PacketStream {
     if (chunk.length > MAX_UNBUDGETED_BYTES) unread.reserve(chunk, chunk.length, this.#memoryOwner);
     try {
       for (let written = 0; written < chunk.length;) {
-        this.#writingSince = realTime.now();
+        this.writingSince = realTime.now();
         // A full budget drops the chunk that is read least, and disconnects its readers.
         unread.touch(chunk);
         written += await this.#stream.write(chunk.subarray(written));
