@@ -193,7 +193,7 @@ class WebSocketStream implements ByteStream {
       this.#hasEnded = true;
       this.#wakeReader?.();
     });
-    socket.stream.on("data", () => socket.hasIncompleteMessage && this.#wakeReader?.());
+    socket.stream.on("data", () => socket.incompleteBytes > 0 && this.#wakeReader?.());
   }
 
   /** Returns 0 when a part of a message has arrived, since that counts for the keep alive. */

@@ -16,7 +16,7 @@ import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
 import { type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
-import type { SessionSubscription } from "./sessions.ts";
+import type { LiveEvent, RetainedRequest, SessionSubscription } from "./sessions.ts";
 import { reserveEvent } from "./stored_range.ts";
 
 /** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
@@ -28,24 +28,15 @@ const MAX_SEARCHED_SUBSCRIPTIONS = 8;
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
 const MAX_SENT_EVENTS = 1000;
 
-/** When a subscription has asked for the retained messages: by the clock, and among the events. */
-interface RetainedRequest {
-  readonly epochMs: number;
-  readonly mark: Mark;
-  /** Whether the client has the SUBACK or the CONNACK, which must come first. */
-  isAnswered: boolean;
-}
-
 /** The searches for retained events of one connection. */
 export class RetainedSender implements Sender {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
-  /** The requests whose search has yet to finish, the oldest first. */
-  readonly #requests = new Map<SessionSubscription, RetainedRequest>();
-  /** The requests of the running search. */
+  /** The subscriptions that wait for a search. */
+  readonly #waiting = new Map<SessionSubscription, RetainedRequest>();
+  /** The subscriptions of the running search. */
   #searching = new Map<SessionSubscription, RetainedRequest>();
-  /** The topics of the live events since those requests, each with the {@linkcode Mark.count} after its last one. */
-  readonly #liveCounts = new Map<string, number>();
+  #earlyEvents = new Map<string, LiveEvent>();
   /** The recent events that a search has sent, by their topics. The feed may offer them again. */
   readonly #sentEvents = new Map<string, { readonly id: string; readonly receivers: WeakSet<SessionSubscription> }>();
   #isRunning = false;
@@ -58,19 +49,16 @@ export class RetainedSender implements Sender {
     this.#outbox = outbox;
   }
 
-  /** Records that a subscription wants the retained messages, at this place among the events. */
-  request(subscription: SessionSubscription): void {
-    subscription.wantsRetained = true;
-    this.#requests.delete(subscription);
-    this.#requests.set(subscription, { epochMs: Date.now(), mark: this.#client.host.router.mark, isAnswered: false });
+  createRequest(): RetainedRequest {
+    return { epochMs: Date.now(), mark: this.#client.host.router.mark, earlyEvents: this.#earlyEvents };
   }
 
   /** Sends the retained messages of those subscriptions that want them, and then resumes the route of each. */
   send(subscriptions: readonly SessionSubscription[]): void {
     for (const subscription of subscriptions) {
-      const request = this.#requests.get(subscription);
-      if (request === undefined) subscription.feed.resumeRoute(subscription.route);
-      else request.isAnswered = true;
+      const { retained, feed, route } = subscription;
+      if (retained === undefined) feed.resumeRoute(route);
+      else if (retained !== this.#searching.get(subscription)) this.#waiting.set(subscription, retained);
     }
     if (!this.#isRunning) this.#searchAll().catch(this.#client.fail);
   }
@@ -82,24 +70,23 @@ export class RetainedSender implements Sender {
   }
 
   /** Records that a feed has passed a live event, which some subscriptions have received. */
-  recordLiveEvent({ topic }: RawEvent, { count }: Mark, receivers: readonly SessionSubscription[]): void {
+  recordLiveEvent({ topic, time }: RawEvent, { count }: Mark, receivers: readonly SessionSubscription[]): void {
     // After an older event of the topic, the client needs the retained one again. It would keep the old value.
     this.#sentEvents.delete(topic);
-    for (const receiver of receivers) {
-      const request = this.#searching.get(receiver) ?? this.#requests.get(receiver);
-      if (request !== undefined && count > request.mark.count) this.#liveCounts.set(topic, count);
+    for (const { retained } of receivers) {
+      if (retained && isAfter({ time, count }, retained.mark)) retained.earlyEvents.set(topic, { time, count });
     }
   }
 
   /** Sends no more for a subscription. */
   cancel(subscription: SessionSubscription): void {
-    this.#requests.delete(subscription);
+    this.#waiting.delete(subscription);
     if (this.#searching.delete(subscription) && this.#searching.size === 0) this.#stopSearch();
   }
 
   /** Stops. The next connection of the session repeats an unfinished search. */
   end(): void {
-    this.#requests.clear();
+    this.#waiting.clear();
     this.#searching.clear();
     this.#stopSearch();
   }
@@ -115,15 +102,16 @@ export class RetainedSender implements Sender {
 
   async #searchAll(): Promise<void> {
     this.#isRunning = true;
-    while (this.#requests.size > 0) {
-      const oldest = [...this.#requests.entries().take(MAX_SEARCHED_SUBSCRIPTIONS)];
-      const [{ feed }, { mark, isAnswered }] = oldest[0];
-      if (!isAnswered) break;
-      this.#searching = new Map(oldest.filter(([, { mark, isAnswered }]) => isAnswered && feed.hasPassed(mark)));
-      await (this.#searching.size > 0 ? this.#search(feed.options) : feed.flush(mark));
+    while (this.#waiting.size > 0) {
+      const [[{ feed }, oldest]] = this.#waiting;
+      const next = this.#waiting.entries().take(MAX_SEARCHED_SUBSCRIPTIONS);
+      this.#searching = new Map(next.filter(([, { mark }]) => feed.hasPassed(mark.count)));
+      for (const subscription of this.#searching.keys()) this.#waiting.delete(subscription);
+      await (this.#searching.size > 0 ? this.#search(feed.options) : feed.flush(oldest.mark));
       if (isTurnOver()) await waitForTurn();
     }
-    if (this.#requests.size === 0) this.#liveCounts.clear();
+    this.#earlyEvents = new Map();
+    this.#query = undefined;
     this.#isRunning = false;
   }
 
@@ -134,20 +122,26 @@ export class RetainedSender implements Sender {
     while (await this.#sendNext(query, index)) if (isTurnOver()) await waitForTurn();
     for (const [subscription, request] of this.#searching) {
       // The client may have repeated the subscription meanwhile.
-      if (this.#requests.get(subscription) !== request) continue;
-      this.#requests.delete(subscription);
-      subscription.wantsRetained = false;
+      if (subscription.retained !== request) continue;
+      subscription.retained = undefined;
       subscription.feed.resumeRoute(subscription.route);
     }
     this.#searching.clear();
-    this.#query = undefined;
   }
 
   /** Returns whether more may follow. A `for await` would hold each event, uncounted, until the next one is read. */
   async #sendNext(query: RawSubscription, index: RouteIndex): Promise<boolean> {
     const { value: event } = await query.next();
-    if (event !== undefined) await this.#sendWithBackpressure(event, index.match(event.topic));
-    return event !== undefined;
+    if (event === undefined) return false;
+    // Older values of its topic may be among the stored events.
+    if (this.#isRecent(event)) await this.#client.session.feed?.flushStored();
+    await this.#sendWithBackpressure(event, index.match(event.topic));
+    return true;
+  }
+
+  /** Whether an event may be from after a SUBSCRIBE of the running search, so that the feed has it, too. */
+  #isRecent({ time }: RawEvent): boolean {
+    return this.#searching.values().some(({ epochMs }) => parseEpochMs(time) >= epochMs - CLOCK_TOLERANCE_MS);
   }
 
   #sendWithBackpressure(event: RawEvent, routes: readonly Route[]): Promise<void> {
@@ -167,16 +161,16 @@ export class RetainedSender implements Sender {
 
   /** Returns `false` if the event has to wait. */
   #trySend(event: RawEvent, routes: readonly Route[]): boolean {
-    const { id, topic, time } = event;
+    const { id, topic } = event;
     const { session } = this.#client;
-    const [oldest] = this.#searching.values();
-    const isRecent = oldest !== undefined && parseEpochMs(time) >= oldest.epochMs - CLOCK_TOLERANCE_MS;
+    const isRecent = this.#isRecent(event);
     // The feed will deliver it after the older values, which it must not overtake.
     const queuedRoutes = isRecent ? session.feed?.findRoutesBehindOlder(event) : undefined;
-    const liveCount = this.#liveCounts.get(topic) ?? 0;
-    const subscriptions = session.findSubscriptions(routes).filter((key) =>
-      liveCount <= (this.#searching.get(key)?.mark.count ?? -1) && !queuedRoutes?.includes(key.route)
-    );
+    const subscriptions = session.findSubscriptions(routes).filter((key) => {
+      const request = key.retained;
+      if (request === undefined || request !== this.#searching.get(key)) return false;
+      return !isAfter(request.earlyEvents.get(topic), request.mark) && !queuedRoutes?.includes(key.route);
+    });
     const result = this.#outbox.offer(event, subscriptions, "retained", this);
     if (result !== "taken") return result === "declined";
     if (isRecent) {
@@ -185,4 +179,9 @@ export class RetainedSender implements Sender {
     }
     return true;
   }
+}
+
+/** Whether there is an event, and it is after a mark. The count of a stored one may be too low, so its time helps. */
+function isAfter(event: LiveEvent | undefined, { count, maxTime }: Mark): boolean {
+  return event !== undefined && (event.count >= count || event.time > maxTime);
 }

@@ -37,9 +37,9 @@ export interface Route {
   readonly target: RouteTarget;
   /** Whether the SUBACK or the retained messages should still come before the events. */
   isHeld: boolean;
-  /** Whether its events are kept while no client is connected. A subscription with QoS 1 or 2 asks for that. */
-  keepsMissed: boolean;
-  /** Where its events begin; `undefined` until the router has it. Without `keepsMissed`, each return moves it on. */
+  /** The count of the mark up to which it has had QoS 1 or 2. Only those events are kept for an absent client. */
+  keptUntil: number;
+  /** Where its events begin; `undefined` until the router has it. With QoS 0, each return moves it on. */
   start?: Mark;
 }
 

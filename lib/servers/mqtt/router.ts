@@ -159,7 +159,6 @@ export class Router {
   }
 
   async #routeAll(events: RawSubscription, signal: AbortSignal): Promise<void> {
-    await events.ready;
     while (!signal.aborted && await this.#routeNext(events, signal));
   }
 

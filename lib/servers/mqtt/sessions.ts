@@ -11,7 +11,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import type { Feed, FeedOptions, RouteLease } from "./feed.ts";
-import type { Route } from "./route.ts";
+import type { Mark, Route } from "./route.ts";
 
 /** The connection of a session, as {@linkcode Sessions} uses it. */
 export interface SessionOwner {
@@ -35,8 +35,21 @@ export interface SubscriptionOptions {
 export interface SessionSubscription extends RouteLease {
   /** The options of the last SUBSCRIBE. */
   options: SubscriptionOptions;
-  /** Whether the client has yet to receive the retained messages. */
-  wantsRetained: boolean;
+  /** The request for the retained messages, until the client has received them. */
+  retained?: RetainedRequest | undefined;
+}
+
+/** The time of a live event, and the count of the mark before it. */
+export type LiveEvent = { readonly time: string; readonly count: number };
+
+/** The request of a SUBSCRIBE for retained messages. It outlasts a connection that closes before the search ends. */
+export interface RetainedRequest {
+  /** When it has arrived, in milliseconds since 1970. */
+  readonly epochMs: number;
+  /** Where it has arrived among the events. */
+  readonly mark: Mark;
+  /** The last live event of each topic that has overtaken the search. Requests that wait together share the map. */
+  readonly earlyEvents: Map<string, LiveEvent>;
 }
 
 /** The flags of a message, and where the bus has its event. */
@@ -211,7 +224,9 @@ export class Sessions {
    */
   async release(name: string, session: MqttSession, will?: Will): Promise<void> {
     const { subscriptions, awaitingPubrel, inFlight } = session;
-    const size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
+    const earlyEvents = new Set(subscriptions.values().map(({ retained }) => retained?.earlyEvents));
+    let size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
+    for (const events of earlyEvents) size += events?.size ?? 0;
     this.#offline.set(name, { session, disconnectedAt: Date.now(), will, size });
     this.#offlineSize += size;
     const user = this.#offlineByUser.get(parseUser(name)) ?? { names: new Set(), size: 0 };

@@ -121,15 +121,95 @@ for (const [name, serve] of [["a directory", serveDirectory], ["mem:", serveMemo
     await back.subscribe("#", { qos: 1 });
     await publish("letter", "cd");
     await served.bus.publish("end", ".");
-    let received = "";
-    while (!received.endsWith(".")) {
-      const { payload, retain, messageId } = await back.next("publish");
-      received += retain ? `(${payload})` : payload;
-      await back.send({ cmd: "puback", messageId, reasonCode: 0 });
-    }
-    assert.equal(received, "123ab(3)cd.");
+    assert.equal(await takeUpToDot(back), "123ab(3)cd.");
   });
 }
+
+/** Serves a directory to a client with a session, which takes one message at a time. */
+async function startWithSlowClient() {
+  await using resources = new AsyncDisposableStack();
+  const { url, bus } = resources.use(await serveDirectory({ log() {} }));
+  const witness = resources.use(await PacketClient.connect(url));
+  await witness.subscribe("#", { qos: 0, rh: 2 });
+  const publish = async (topic: string, text: string, options = {}) => {
+    await bus.publish(topic, text, options);
+    await witness.next("publish");
+  };
+  /** Overflows the queue of the client, with events that it receives as an empty text. */
+  const overflow = async () => {
+    for (let i = 0; i < 8; i++) await publish("camera", " ".repeat(600_000));
+  };
+  const connect = () =>
+    PacketClient.connect(url, { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } });
+  return Object.assign(resources.move(), { publish, overflow, connect });
+}
+
+/** Acknowledges messages up to one with a dot. Returns their texts, those of retained ones in parentheses. */
+async function takeUpToDot(client: PacketClient): Promise<string> {
+  let received = "";
+  while (!received.endsWith(".")) {
+    const { payload, retain, messageId } = await client.next("publish");
+    received += retain ? `(${payload})` : `${payload}`.trim();
+    if (messageId !== undefined) await client.send({ cmd: "puback", messageId, reasonCode: 0 });
+  }
+  return received;
+}
+
+Deno.test("a retained message overtakes no value that has overflowed the queue since the SUBSCRIBE", async () => {
+  await using server = await startWithSlowClient();
+  using client = await server.connect();
+  await client.subscribe("other", { qos: 1 });
+  for (const text of "ab") await server.publish("other", text);
+  await client.subscribe("#", { qos: 1 });
+  for (const text of "123") await server.publish("counter", text, RETAINED);
+  await server.overflow();
+  await server.publish("end", ".");
+  assert.equal(await takeUpToDot(client), "ab123.");
+});
+
+Deno.test("an overflowed message from before a SUBSCRIBE does not replace the retained one", async () => {
+  await using server = await startWithSlowClient();
+  using client = await server.connect();
+  await client.subscribe("#", { qos: 1, rh: 2 });
+  await server.publish("state", "a", RETAINED);
+  await server.publish("state", "b");
+  await client.subscribe("#", { qos: 1 });
+  await server.overflow();
+  const received = [];
+  while (received.length < 3) {
+    const { topic, payload, messageId } = await client.next("publish");
+    if (topic === "state") received.push(`${payload}`);
+    await client.send({ cmd: "puback", messageId, reasonCode: 0 });
+  }
+  assert.deepEqual(received, [..."aba"]);
+});
+
+Deno.test("after an interrupted search, a retained message does not follow a newer one that was missed", async () => {
+  await using server = await startWithSlowClient();
+  for (const topic of "abc") await server.publish(topic, topic, RETAINED);
+  using first = await server.connect();
+  await first.subscribe("#", { qos: 1 });
+  await first.next("publish");
+  await first.disconnect();
+  await server.publish("c", "new");
+  await server.publish("end", ".");
+  using second = await server.connect();
+  assert.doesNotMatch(await takeUpToDot(second), /new.*\(c\)/);
+  await server.publish("end", ".");
+  assert.doesNotMatch(await takeUpToDot(second), /\(c\)/);
+});
+
+Deno.test("an MQTT client that lowers its QoS to 0 gets the messages that were kept before, also later", async () => {
+  await using server = await startWithSlowClient();
+  using first = await server.connect();
+  await first.subscribe("a", { qos: 1 });
+  for (const text of "123") await server.publish("a", text);
+  await first.subscribe("a", { qos: 0 });
+  await first.disconnect();
+  using second = await server.connect();
+  await server.publish("a", ".");
+  assert.equal(await takeUpToDot(second), "123.");
+});
 
 Deno.test("a returning MQTT client reads only the events of its own filters", async () => {
   await using served = await serveDirectory();

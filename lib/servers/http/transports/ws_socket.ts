@@ -84,14 +84,14 @@ export class WsSocket implements MemoryOwner {
   readonly socket: Ws.WebSocket;
   /** The underlying connection. */
   readonly stream: NodeStream;
+  /** Bytes of the incomplete message, without those that came in one read with the message before. */
+  incompleteBytes = 0;
   readonly #memory: MemoryBudget;
   readonly #frames: WebSocketFrameCache;
   /** The `waitedMs` of the last check that found new bytes, and how many had arrived by then. */
   #lastActivityAt = 0;
   #bytesReadAtLastCheck = 0;
   #hasPinged = false;
-  /** Bytes of the incomplete message, without those that came in one read with the message before. */
-  #incompleteBytes = 0;
   /** Number of parts of the incomplete message that have memory reserved. */
   #reservedParts = 0;
   /** The `waitedMs` of the check that first found the incomplete message. */
@@ -139,10 +139,6 @@ export class WsSocket implements MemoryOwner {
     return this.stream.unsentBytes;
   }
 
-  get hasIncompleteMessage(): boolean {
-    return this.#incompleteBytes > 0;
-  }
-
   /** Adds a listener. The `data` of a message is a string or a `Uint8Array`. */
   addEventListener(type: "message" | "close" | "error", listener: (event: { readonly data?: unknown }) => void): void {
     if (type !== "message") this.socket.on(type, () => listener({}));
@@ -185,10 +181,10 @@ export class WsSocket implements MemoryOwner {
     const { bytesRead, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
     if (bytesRead > this.#bytesReadAtLastCheck) [this.#lastActivityAt, this.#hasPinged] = [waitedMs, false];
     this.#bytesReadAtLastCheck = bytesRead;
-    this.#incompleteSince = this.#incompleteBytes > 0 ? this.#incompleteSince ?? waitedMs : undefined;
+    this.#incompleteSince = this.incompleteBytes > 0 ? this.#incompleteSince ?? waitedMs : undefined;
     if (waitedMs - this.#lastActivityAt > idleMs) {
       this.stream.dropConnection(PING_TIMEOUT_REASON);
-    } else if (isTransferTooSlow(waitedMs - (this.#incompleteSince ?? waitedMs), this.#incompleteBytes)) {
+    } else if (isTransferTooSlow(waitedMs - (this.#incompleteSince ?? waitedMs), this.incompleteBytes)) {
       this.stream.dropConnection("the client sent its message too slowly");
     } else if (waitedMs - this.#lastActivityAt > idleMs / 2 && !this.#hasPinged) {
       this.#hasPinged = true;
@@ -197,7 +193,7 @@ export class WsSocket implements MemoryOwner {
   }
 
   #reserveMemory(bytes: number): void {
-    this.#incompleteBytes += bytes;
+    this.incompleteBytes += bytes;
     if (!this.#memory.reserve(this, bytes)) this.drop();
   }
 
@@ -209,12 +205,12 @@ export class WsSocket implements MemoryOwner {
 
   /** Excludes a control frame from the size of the incomplete message, since it may come between two fragments. */
   #discountControlFrame({ length }: Buffer): void {
-    this.#incompleteBytes -= length + CONTROL_HEADER_BYTES;
-    if (this.#incompleteBytes <= 0) this.#finishMessage();
+    this.incompleteBytes -= length + CONTROL_HEADER_BYTES;
+    if (this.incompleteBytes <= 0) this.#finishMessage();
   }
 
   #finishMessage(): void {
-    this.#incompleteBytes = 0;
+    this.incompleteBytes = 0;
     this.#incompleteSince = undefined;
     this.#reservedParts = 0;
     this.#memory.release(this);
