@@ -199,6 +199,22 @@ Deno.test("after an interrupted search, a retained message does not follow a new
   assert.doesNotMatch(await takeUpToDot(second), /\(c\)/);
 });
 
+Deno.test("after an interrupted search with QoS 0, an MQTT client gets no outdated retained message", async () => {
+  await using server = await startWithSlowClient();
+  await server.publish("state", "old", RETAINED);
+  using first = await server.connect();
+  await first.subscribe("#", { qos: 1, rh: 2 });
+  for (const text of "12") await server.publish("other", text);
+  await first.subscribe("state", { qos: 0 });
+  await first.disconnect();
+  await server.publish("state", "new.");
+  using second = await server.connect();
+  assert.equal(await takeUpToDot(second), "12new.");
+  await second.subscribe("end", { qos: 1 });
+  await server.publish("end", ".", RETAINED);
+  assert.doesNotMatch(await takeUpToDot(second), /old/);
+});
+
 Deno.test("an MQTT client that lowers its QoS to 0 gets the messages that were kept before, also later", async () => {
   await using server = await startWithSlowClient();
   using first = await server.connect();
