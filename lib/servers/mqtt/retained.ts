@@ -141,7 +141,8 @@ export class RetainedSender implements Sender {
 
   /** Whether an event may be from after a SUBSCRIBE of the running search, so that the feed has it, too. */
   #isRecent({ time }: RawEvent): boolean {
-    return this.#searching.values().some(({ epochMs }) => parseEpochMs(time) >= epochMs - CLOCK_TOLERANCE_MS);
+    const eventMs = parseEpochMs(time);
+    return this.#searching.values().some(({ epochMs }) => eventMs >= epochMs - CLOCK_TOLERANCE_MS);
   }
 
   #sendWithBackpressure(event: RawEvent, routes: readonly Route[]): Promise<void> {
