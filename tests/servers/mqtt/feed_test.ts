@@ -103,32 +103,24 @@ Deno.test("a retained message does not follow a newer live one that is not retai
 
 for (const [name, serve] of [["a directory", serveDirectory], ["mem:", serveMemory]] as const) {
   Deno.test(`on ${name}, a retained message overtakes no value that an MQTT client has yet to get`, async () => {
-    await using served = await serve();
-    using witness = await PacketClient.connect(served.url);
-    await witness.subscribe("#", { qos: 0 });
-    const publish = async (topic: string, texts: string) => {
-      for (const text of texts) await served.bus.publish(topic, text, RETAINED);
-      await witness.texts(texts.length);
-    };
-    const connect = () =>
-      PacketClient.connect(served.url, { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } });
-    using away = await connect();
+    await using server = await startWithSlowClient(serve);
+    using away = await server.connect();
     await away.subscribe("#", { qos: 1 });
     await away.disconnect();
-    await publish("counter", "123");
-    await publish("letter", "ab");
-    using back = await connect();
+    for (const text of "123") await server.publish("counter", text, RETAINED);
+    for (const text of "ab") await server.publish("letter", text, RETAINED);
+    using back = await server.connect();
     await back.subscribe("#", { qos: 1 });
-    await publish("letter", "cd");
-    await served.bus.publish("end", ".");
+    for (const text of "cd") await server.publish("letter", text, RETAINED);
+    await server.publish("end", ".");
     assert.equal(await takeUpToDot(back), "123ab(3)cd.");
   });
 }
 
-/** Serves a directory to a client with a session, which takes one message at a time. */
-async function startWithSlowClient() {
+/** Serves a bus to a client with a session, which takes one message at a time. */
+async function startWithSlowClient(serve: typeof serveMemory = serveDirectory) {
   await using resources = new AsyncDisposableStack();
-  const { url, bus } = resources.use(await serveDirectory({ log() {} }));
+  const { url, bus } = resources.use(await serve({ log() {} }));
   const witness = resources.use(await PacketClient.connect(url));
   await witness.subscribe("#", { qos: 0, rh: 2 });
   const publish = async (topic: string, text: string, options = {}) => {
