@@ -14,7 +14,7 @@ const [file = fileURLToPath(new URL("../../docs/picture.png", import.meta.url))]
 
 /** The published events, in order. The picture shows how the last one arrives. */
 const PUBLISHED = [["deploy.shop", "2.13.0 is live"], ["backup.db", "done in 41 s"], ["deploy.shop", "2.14.0 is live"]];
-const FILTER = "deploy.*";
+const FILTER = "deploy.>";
 
 /** The background of the last event, as in picture.html. */
 const HIGHLIGHT_COLOR = "#d9ebec";

@@ -14,7 +14,7 @@ import { FORMATS } from "../output/event_writer.ts";
 export const options = {
   monitor: { short: "m", help: "keep printing events, instead of exiting after the first" },
   all: { short: "a", help: "print all stored events, then exit" },
-  event: { ...FILTER_OPTION, help: "print only events whose topic matches FILTER, such as 'order.*'; can be repeated" },
+  event: { ...FILTER_OPTION, help: "print only events whose topic matches FILTER, such as 'order.>'; can be repeated" },
   ...HELP_OPTION,
 
   new: {

@@ -42,5 +42,5 @@ export function explainForeignWildcard(filter: string): string | undefined {
   }
   if (!/[^.:]\*|\*[^.]/.test(filter)) return undefined;
   return `${describeMistake("*")}: it is one only as a whole segment, or after a colon; ` +
-    "write a filter such as 'color.*'";
+    "write a filter such as 'color.>'";
 }

@@ -109,7 +109,7 @@ of an attempt's output. NATS keeps no attempts and no output.`,
     ["ollie jobs show --state dead -g resize /tmp/a", "print each dead job with its payload and attempts"],
     ["ollie jobs retry -g resize /tmp/a", "try all dead jobs again"],
     ["ollie jobs cancel --state waiting -g resize /tmp/a", "cancel all jobs that wait for a worker"],
-    ["ollie jobs remove-filter -g resize -e 'video.*' /tmp/a", "make no more jobs of these events"],
+    ["ollie jobs remove-filter -g resize -e 'video.>' /tmp/a", "make no more jobs of these events"],
   ],
 };
 

@@ -4,7 +4,7 @@
  *
  * ```sh
  * #!/bin/sh
- * # ollie: -g resize -e image.* -j 2
+ * # ollie: -g resize -e image.> -j 2
  * ```
  *
  * @module
@@ -214,7 +214,7 @@ function readHandlerFile(path: string): Handler | undefined {
   checkHandlerPath(path);
   const options = readOptionLines(path);
   if (options.length === 0) {
-    throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"');
+    throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.>"');
   }
   const words = Array.from(options.join(" ").matchAll(WORD), ([, single, double, plain]) => single ?? double ?? plain);
   const { values, operands } = parseArgs(HANDLER_OPTIONS, words);

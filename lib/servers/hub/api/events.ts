@@ -341,7 +341,7 @@ export const SUBSCRIBE_MANY = {
   description: "The stream begins with the next event, unless one of `after`, `replay` and `since` says otherwise. " +
     "It ends only with `until`, `limit` or `wait`. To miss no event, keep the last position and pass it as `after`.",
   query: v.strictObject({
-    topic: describeOptional(createList(WORD), "Filters. The path or this parameter must have one.", ["order.*"]),
+    topic: describeOptional(createList(WORD), "Filters. The path or this parameter must have one.", ["order.>"]),
     after: describeOptional(WORD, "Begins after this position, or after the event with this id."),
     replay: describeOptional(
       WORD,
@@ -398,7 +398,7 @@ export const SUBSCRIBE = {
     filter: describe(
       v.string(),
       "`*` matches one segment, `name:*` any id, and a last `>` (`%3E`) the rest.",
-      "order.*",
+      "order.>",
     ),
   }),
 } satisfies Operation;
@@ -556,7 +556,7 @@ export const GET_DELAYED_PAGE = {
   summary: "Browse the delayed and the recurring events",
   query: v.strictObject({
     kind: v.optional(describe(createEnumParameter(DELAYED_KINDS), "A `delayed` event is published once."), "all"),
-    topic: v.optional(describe(v.string(), "A filter with wildcards, or else a part of the topic.", "order.*"), ""),
+    topic: v.optional(describe(v.string(), "A filter with wildcards, or else a part of the topic.", "order.>"), ""),
     offset: v.optional(describe(createIntegerParameter("a number of events", 0), "Skips so many matching events."), 0),
     limit: v.optional(
       describe(createIntegerParameter("a number of events from 1 to 100", 1, 100), "Maximum number of events."),

@@ -61,7 +61,7 @@ export const GROUP = defineModel(
   "A work group.",
   {
     name: describe(v.string(), "Its name.", "resize"),
-    filters: describe(createList(v.string()), "The events that it handles.", ["image.*"]),
+    filters: describe(createList(v.string()), "The events that it handles.", ["image.>"]),
     unserved: describeOptional(
       createList(v.string()),
       "The filters that none of its workers covers, if it has workers.",
@@ -158,7 +158,7 @@ const TAKE_QUERY = v.strictObject({
   filter: describeOptional(
     createList(WORD),
     "The events of the worker. A new filter widens the group. By default, all events of the group.",
-    ["image.*"],
+    ["image.>"],
   ),
   from: describeOptional(
     createEnumParameter(["start", "now"]),
@@ -456,7 +456,7 @@ export const REMOVE_FILTER = {
   method: "POST",
   path: "/work/:group/remove-filter",
   summary: "Remove a filter that no worker has from a group, with its unfinished jobs",
-  query: v.strictObject({ filter: describe(WORD, "One of the filters of the group.", "image.*") }),
+  query: v.strictObject({ filter: describe(WORD, "One of the filters of the group.", "image.>") }),
   responses: { 204: { description: "The group has changed." } },
 } satisfies Operation;
 

@@ -77,7 +77,7 @@ Deno.test("a file that others could change, or that has no options, is not run a
   const expected = [
     `${shared} is not run: other users can change ${shared}; make it yours alone with chown and chmod go-w, ` +
     `or trust it with OLLIE_TRUSTED_PATHS=${shared} (in a program: trustPath)`,
-    `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"`,
+    `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.>"`,
     `${wrong} is not run: unknown option --job; did you mean --jobs?`,
     `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
     `${link} is not run: it is a symbolic link`,
