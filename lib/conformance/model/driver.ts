@@ -149,7 +149,7 @@ class Driver implements AsyncDisposable {
     // The model leaves this outcome open.
     if (this.#model.mayHaveForgotten(draft)) return;
     const mayReuseId = this.#subject.reusesIds && this.#model.collidesWithRemoved(draft);
-    // A cursor or a group may take such a copy for a repeat: see docs/promises.md.
+    // A cursor or a group may take such a copy for a repeat: see docs/limits.md.
     if (mayReuseId && this.#cursors.size + this.#model.groups.size > 0) return;
     // A backdated copy may overtake the events that no reader has seen.
     if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds();
