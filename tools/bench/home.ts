@@ -25,7 +25,7 @@ const SERVER_SECONDS = 180;
 const CLIENT_SECONDS = 30;
 
 /** The name of each store, and the prefix of its address. */
-const STORES = [["a directory", ""], ["a database", "sqlite:"]] as const;
+const STORES = [["a directory", ""], ["a SQLite bus", "sqlite:"]] as const;
 
 /** A running server. `publish` resolves with the acknowledgement. */
 interface Contender {

@@ -1,4 +1,4 @@
-/** A database as a bus, on a disk: against brokers that sync, a bare loop on SQLite, and honker's streams in SQLite. */
+/** A SQLite bus on a disk: against brokers that sync, a bare loop on SQLite, and honker's streams in SQLite. */
 import { DatabaseSync } from "node:sqlite";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
@@ -221,7 +221,7 @@ async function compareLatency(disk: string, honker: readonly string[]): Promise<
   ];
 }
 
-/** Opens a database, and reads some of its events. */
+/** Opens a SQLite bus, and reads some of its events. */
 async function readStored(path: string, filter: string, options: RawSubscribeOptions): Promise<void> {
   await using bus = new SqliteBus(path);
   for await (const _ of bus.subscribe(filter, { until: "now", ...options }));
@@ -253,7 +253,7 @@ export async function benchSqliteQueries(scratch: string): Promise<Row[]> {
   return rows;
 }
 
-/** Fills a database with events on 20 topics, and a rare one. `recent` is the hundredth event from the end. */
+/** Fills a SQLite bus with events on 20 topics, and a rare one. `recent` is the hundredth event from the end. */
 async function fillTopics(path: string, count: number) {
   await using bus = new SqliteBus(path, { sync: false });
   let recent = await bus.publish("rare", PAYLOAD, { headers: { retain: "true" } });

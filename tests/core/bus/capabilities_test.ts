@@ -11,7 +11,7 @@ Deno.test("the table in the docs shows the capabilities of each backend", async 
   using directory = temporaryDirectory();
   const backends: Record<string, () => RawBus> = {
     "directory": () => new DirectoryBus(directory.path),
-    "database": () => new SqliteBus(`${directory.path}/bus.db`),
+    "SQLite": () => new SqliteBus(`${directory.path}/bus.db`),
     "mem:": () => new MemoryBus(),
     "NATS": () => new NatsBus("nats://localhost/app"),
     "Redis stream": () => new RedisBus("redis://localhost/app"),
