@@ -56,9 +56,9 @@ export function encodeHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/** Whether a value is a byte string with the same bytes as another. `every` takes 20 times as long. */
-export function equalsBytes(bytes: Uint8Array, other: unknown): boolean {
-  if (!(other instanceof Uint8Array) || other.length !== bytes.length) return false;
+/** Whether two byte strings are equal. `every` takes 20 times as long. */
+export function equalsBytes(bytes: Uint8Array, other: Uint8Array): boolean {
+  if (other.length !== bytes.length) return false;
   for (let at = 0; at < bytes.length; at++) if (bytes[at] !== other[at]) return false;
   return true;
 }

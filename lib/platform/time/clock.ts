@@ -147,6 +147,10 @@ export function createIncreasingClock(clock: Clock): Clock {
   };
 }
 
+/** The second that was formatted last. Most timestamps are in the same one. */
+let lastSecond = -1;
+let lastSecondText = "";
+
 /**
  * Formats a timestamp as in RFC 3339, which `new Date()`, `jq`, Go and Python all parse.
  *
@@ -164,10 +168,11 @@ export function createIncreasingClock(clock: Clock): Clock {
 export function formatTime(epochNs: bigint): string {
   const seconds = Number(epochNs / 1_000_000_000n);
   if (seconds !== lastSecond) {
+    // `Date` writes the year 10000 as `+010000`, and the keys of events begin with a digit.
+    lastSecondText = new Date(seconds * 1000).toISOString().replace(/^\+0?/, "").slice(0, -".000Z".length);
     lastSecond = seconds;
-    lastSecondText = formatSecond(seconds);
   }
-  return `${lastSecondText}.${padDigits(Number(epochNs % 1_000_000_000n), 9)}Z`;
+  return `${lastSecondText}.${String(epochNs % 1_000_000_000n).padStart(9, "0")}Z`;
 }
 
 /**
@@ -206,45 +211,6 @@ export function isInFuture(time: string): boolean {
  */
 export function formatMillisecondPrefix(milliseconds: number): string {
   return new Date(milliseconds).toISOString().slice(0, -1);
-}
-
-/** The second that was formatted last. Most timestamps are in the same one. */
-let lastSecond = -1;
-let lastSecondText = "";
-
-function formatSecond(seconds: number): string {
-  const days = Math.floor(seconds / 86_400);
-  const [year, month, day] = toCivilDate(days);
-  const second = seconds - days * 86_400;
-  const date = `${padDigits(year, 4)}-${padDigits(month, 2)}-${padDigits(day, 2)}`;
-  const hour = Math.floor(second / 3600);
-  const minute = Math.floor(second / 60) % 60;
-  const time = `${padDigits(hour, 2)}:${padDigits(minute, 2)}:${padDigits(second % 60, 2)}`;
-  return `${date}T${time}`;
-}
-
-function padDigits(number: number, width: number): string {
-  return String(number).padStart(width, "0");
-}
-
-/**
- * Returns the date so many days after 1970-01-01. The first use of `Date` would take a third of a millisecond, more
- * than a process that publishes one event spends on writing it.
- */
-function toCivilDate(days: number): [year: number, month: number, day: number] {
-  // Years begin in March here, so that the leap day is the last day of its year. They are grouped by 400, since such
-  // groups are equal.
-  const shifted = days + 719_468;
-  const era = Math.floor(shifted / 146_097);
-  const dayOfEra = shifted - era * 146_097;
-  const yearOfEra = Math.floor(
-    (dayOfEra - Math.floor(dayOfEra / 1460) + Math.floor(dayOfEra / 36_524) - Math.floor(dayOfEra / 146_096)) / 365,
-  );
-  const dayOfYear = dayOfEra - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100));
-  const monthFromMarch = Math.floor((5 * dayOfYear + 2) / 153);
-  const month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9;
-  const day = dayOfYear - Math.floor((153 * monthFromMarch + 2) / 5) + 1;
-  return [era * 400 + yearOfEra + (month <= 2 ? 1 : 0), month, day];
 }
 
 /** Returns the earliest of some times of events, without those that are empty or `undefined`. */

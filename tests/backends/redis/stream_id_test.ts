@@ -1,6 +1,6 @@
 /** The ids of entries in a Redis stream, and their times. */
 import assert from "node:assert/strict";
-import { decrementId, idToTime, isAfterId, parseIdBytes, timeToId } from "../../../lib/backends/redis/stream/id.ts";
+import { decrementId, idToTime, isAfterId, timeToId } from "../../../lib/backends/redis/stream/id.ts";
 
 Deno.test("an id can be converted to its time and back", () => {
   for (const [id, time] of [["1778243696123-0", "12:34:56.123000000Z"], ["1778243696123-42", "12:34:56.123000042Z"]]) {
@@ -9,16 +9,6 @@ Deno.test("an id can be converted to its time and back", () => {
   }
   // Another program has chosen this number.
   assert.equal(idToTime("1778243696123-18446744073709551615"), "2026-05-08T12:34:56.123999999Z");
-});
-
-Deno.test("an id has the same meaning as bytes and as text", () => {
-  const utf8 = new TextEncoder();
-  for (const id of ["0-1", "1778243696123-0", "1778243696123-1000000", "1778243696124-9007199254740991"]) {
-    assert.deepEqual(parseIdBytes(utf8.encode(id)), { id, time: idToTime(id) });
-  }
-  // A number of this size would be rounded.
-  assert.equal(parseIdBytes(utf8.encode("1778243696123-18446744073709551615")), undefined);
-  assert.equal(parseIdBytes(utf8.encode("18446744073709551615-1")), undefined);
 });
 
 Deno.test("ids are compared as numbers", () => {

@@ -13,13 +13,8 @@ Deno.test("property: a time is formatted as Date formats it, with nanoseconds", 
   );
 });
 
-Deno.test("dates around leap days are right", () => {
-  for (
-    const date of ["1970-01-01", "2000-02-29", "2000-03-01", "2024-02-29", "2100-02-28", "2100-03-01", "2026-12-31"]
-  ) {
-    const moment = BigInt(Date.parse(`${date}T23:59:59Z`)) * 1_000_000n + 5n;
-    assert.equal(formatTime(moment), `${date}T23:59:59.000000005Z`);
-  }
+Deno.test("a time after the year 9999 has no sign", () => {
+  assert.equal(formatTime(BigInt(Date.UTC(10_000, 0)) * 1_000_000n + 5n), "10000-01-01T00:00:00.000000005Z");
 });
 
 Deno.test("the system clock returns the time of the system", () => {

@@ -10,13 +10,12 @@
  */
 import type { RawPublishOptions } from "../../../core/bus/bus.ts";
 import { parseVia } from "../../../core/bus/identity.ts";
-import { type EventHeaders, type EventKey, RawEvent } from "../../../core/event/event.ts";
+import { type EventHeaders, RawEvent } from "../../../core/event/event.ts";
 import { isHeaders } from "../../../core/event/headers.ts";
-import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { type Reply, replyToArray, replyToText, toUint8Array } from "../reply.ts";
-import { idToTime, parseIdBytes } from "./id.ts";
+import { idToTime } from "./id.ts";
 
 /** Returns the fields of an entry besides the topic and the payload: alternating names and values. */
 export function encodeOptionalFields({ headers, via, time }: RawPublishOptions): string[] {
@@ -49,18 +48,11 @@ const MAX_FIELD_BYTES = 64 * 1024;
 export function parseEntries(reply: Reply | undefined): StreamEntry[] {
   return replyToArray(reply).map((entry) => {
     const [id, fields] = replyToArray(entry);
-    return parseEntry(parseKey(id), replyToArray(fields));
+    return parseEntry(replyToText(id), replyToArray(fields));
   });
 }
 
-function parseKey(reply: Reply): EventKey {
-  const key = reply instanceof Uint8Array ? parseIdBytes(reply) : undefined;
-  if (key !== undefined) return key;
-  const id = replyToText(reply);
-  return { id, time: idToTime(id) };
-}
-
-function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEntry {
+function parseEntry(id: string, fields: readonly Reply[]): StreamEntry {
   let topic = "";
   let payload = NO_BYTES;
   let headers, via, originalTime;
@@ -68,9 +60,9 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
   for (let at = 0; at < fields.length; at += 2) {
     const value = fields[at + 1];
     if (value instanceof Uint8Array) bytes += value.length;
-    switch (parseFieldName(fields[at])) {
+    switch (decodeBoundedText(fields[at])) {
       case "topic":
-        topic = parseTopic(value);
+        topic = decodeBoundedText(value);
         break;
       case "payload":
         if (value instanceof Uint8Array) payload = toUint8Array(value);
@@ -85,6 +77,7 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
         originalTime = normalizeTime(decodeBoundedText(value));
     }
   }
+  const time = idToTime(id);
   const event = topic === "" ? undefined : new RawEvent({ id, time, topic, payload, originalTime, via, headers });
   return { offset: id, content: event, bytes };
 }
@@ -92,28 +85,6 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
 /** Returns the text of a field; an empty text if it is too long for any event. */
 function decodeBoundedText(reply: Reply): string {
   return reply instanceof Uint8Array && reply.length > MAX_FIELD_BYTES ? "" : replyToText(reply);
-}
-
-const utf8 = new TextEncoder();
-
-/** The names of the fields. To compare bytes takes a fifth of the time that it takes to decode them. */
-const FIELD_NAMES = ["topic", "payload", "headers", "via", "original_time"].map((name) => ({
-  name,
-  bytes: utf8.encode(name),
-}));
-
-function parseFieldName(reply: Reply): string | undefined {
-  return FIELD_NAMES.find(({ bytes }) => equalsBytes(bytes, reply))?.name;
-}
-
-/** The last topic. The next event often has the same one. */
-let lastTopic = { topic: "", bytes: NO_BYTES };
-
-function parseTopic(reply: Reply): string {
-  if (!equalsBytes(lastTopic.bytes, reply)) {
-    lastTopic = { topic: decodeBoundedText(reply), bytes: utf8.encode(decodeBoundedText(reply)) };
-  }
-  return lastTopic.topic;
 }
 
 /** Parses the field `headers`. Returns `undefined` for invalid headers, which other programs may write. */

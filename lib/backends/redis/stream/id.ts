@@ -6,7 +6,6 @@
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
  */
-import type { EventKey } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatMillisecondPrefix } from "../../../platform/time/clock.ts";
 
@@ -26,9 +25,6 @@ const MAX_SEQUENCE = 2n ** 64n - 1n;
  * then have higher ones.
  */
 const MAX_MILLISECONDS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
-
-const DIGIT_ZERO = 48;
-const HYPHEN = 45;
 
 /** Number of nanoseconds in a millisecond. */
 const NANOSECONDS_PER_MS = 1_000_000;
@@ -55,47 +51,13 @@ export function isAfterId(id: string, other: string): boolean {
   return id.length === other.length ? id > other : id.length > other.length;
 }
 
-/** The last millisecond, as a number and as text, and the time when it began. Events often share one. */
-let lastMillisecond = { number: -1, text: "", start: "" };
-
-function formatMillisecond(number: number): typeof lastMillisecond {
-  if (lastMillisecond.number !== number) {
-    lastMillisecond = {
-      number,
-      text: String(number),
-      start: formatMillisecondPrefix(Math.min(number, MAX_MILLISECONDS)),
-    };
-  }
-  return lastMillisecond;
-}
-
 /** Returns the time of an entry, as events have it. */
 export function idToTime(id: string): string {
-  const at = id.indexOf("-");
-  return appendNanoseconds(formatMillisecond(Number(id.slice(0, at))).start, Number(id.slice(at + 1)));
-}
-
-function appendNanoseconds(start: string, number: number): string {
+  const [milliseconds, number] = id.split("-").map(Number);
+  const prefix = formatMillisecondPrefix(Math.min(milliseconds, MAX_MILLISECONDS));
   // Another program may choose any number.
   const nanoseconds = Math.min(number, NANOSECONDS_PER_MS - 1);
-  return `${start}${String(nanoseconds).padStart(6, "0")}Z`;
-}
-
-/**
- * Reads an id from the bytes of a reply, with the time of the entry. This is several times as fast as decoding the
- * text.
- *
- * @returns `undefined` if one of its numbers is too large
- */
-export function parseIdBytes(bytes: Uint8Array): EventKey | undefined {
-  let at = 0;
-  let milliseconds = 0;
-  for (; at < bytes.length && bytes[at] !== HYPHEN; at++) milliseconds = milliseconds * 10 + (bytes[at] - DIGIT_ZERO);
-  let number = 0;
-  for (at++; at < bytes.length; at++) number = number * 10 + (bytes[at] - DIGIT_ZERO);
-  if (Math.max(milliseconds, number) > Number.MAX_SAFE_INTEGER) return undefined;
-  const { text, start } = formatMillisecond(milliseconds);
-  return { id: `${text}-${number}`, time: appendNanoseconds(start, number) };
+  return `${prefix}${String(nanoseconds).padStart(6, "0")}Z`;
 }
 
 /**
