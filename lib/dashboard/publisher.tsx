@@ -5,7 +5,7 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { parseExactJson, stringifyJson } from "../platform/encoding/json.ts";
+import { minifyJson, parsePlainJson } from "../platform/encoding/json.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatEventTime } from "./format.ts";
 import { connection, isConnected } from "./state.ts";
@@ -67,7 +67,8 @@ export function PublishForm() {
  */
 function compactJson(text: string): string {
   try {
-    return stringifyJson(parseExactJson(text));
+    parsePlainJson(text);
+    return minifyJson(text);
   } catch (error) {
     throw new Error(`This is not JSON: ${errorMessage(error)}`);
   }

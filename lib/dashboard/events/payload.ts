@@ -4,7 +4,7 @@
  * @module
  */
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
-import { JsonText, parseExactJson, parseJson } from "../../platform/encoding/json.ts";
+import { JsonText, keepJsonText, parseJson, parsePlainJson } from "../../platform/encoding/json.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
 
 /** Default for the maximum length of a one-line preview. */
@@ -99,7 +99,7 @@ function decodeLine(line: string): DecodedPayload {
   const text = tryDecodeUtf8(payload);
   if (text === undefined) return { text, bytes: payload };
   try {
-    return { text, bytes: payload, value: parseExactJson(text) };
+    return { text, bytes: payload, value: keepJsonText(parsePlainJson(text), () => text) };
   } catch {
     // It is not JSON, or is nested too deeply.
     return { text, bytes: payload };

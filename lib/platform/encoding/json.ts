@@ -35,8 +35,8 @@ for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") SYNTAX_CHARACTER
  * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 does not fit a double.
  * Where the platform lacks `JSON.rawJSON`, numbers are doubles.
  *
- * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
- * value again, {@linkcode keepJsonText} is faster.
+ * Use this only to look into a value, or to nest it in another. It makes an object for each number that JavaScript
+ * would change, which takes 0.3 s for 1 MB of them. {@linkcode keepJsonText} is faster, and exact on each platform.
  *
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
@@ -157,17 +157,6 @@ export function isPortableJson(json: string): boolean {
 export function keepJsonText(part: unknown, readText: () => string | undefined): unknown {
   const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);
   return mayChange ? new JsonText(minifyJson(readText() ?? "")) : part;
-}
-
-/**
- * Parses JSON so that {@linkcode stringifyJson} writes it exactly.
- *
- * @returns the value, or a {@linkcode JsonText}
- * @throws {SyntaxError} If the text is not JSON, or is too complex.
- */
-export function parseExactJson(text: string): unknown {
-  const value = parsePlainJson(text);
-  return canRoundTripNumbers(text) ? value : new JsonText(minifyJson(text));
 }
 
 /**

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { JsonText, parseExactJson, parseJson, stringifyJson } from "../../../lib/platform/encoding/json.ts";
+import { keepJsonText, parseJson, stringifyJson } from "../../../lib/platform/encoding/json.ts";
 
 const number = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),
@@ -53,13 +53,11 @@ Deno.test("property: numbers in parsed JSON are written with the same digits", a
   );
 });
 
-Deno.test("property: exact JSON is written as it is, without white space", async () => {
+Deno.test("property: kept JSON is written as it is, without white space", async () => {
   await fc.assert(
     fc.property(json, (json) => {
       const spaced = String(json).replace(/"(?:[^"\\]|\\.)*"|[[\]{},:]/g, " $&\n");
-      const written = stringifyJson(parseExactJson(spaced));
-      assert.deepEqual(JSON.parse(written), JSON.parse(String(json)));
-      if (parseExactJson(spaced) instanceof JsonText) assert.equal(written, json);
+      assert.equal(stringifyJson(keepJsonText(JSON.parse(spaced), () => spaced)), json);
     }),
     { numRuns: 1000 },
   );
