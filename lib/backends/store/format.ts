@@ -46,21 +46,10 @@ export const FORMAT: number = STEPS[STEPS.length - 1].format;
 /** The view with the number of the format. It is a part of each store's schema. */
 export const FORMAT_VIEW = `CREATE VIEW ollie_format AS SELECT ${FORMAT} AS number`;
 
-const DRAIN_REMEDY = "finish its jobs and list its schedules with the Ollie that has made it";
+/** The name that each store has in an error. */
+const SUBJECTS = { database: "it", directory: "work/" } as const;
 
-/** The wording of the errors of each store. */
-const STORES = {
-  database: {
-    subject: "it",
-    olderRemedy: `${DRAIN_REMEDY}, then copy its events into a new bus, from ollie events --json to ollie pub --json`,
-  },
-  directory: {
-    subject: "work/",
-    olderRemedy: `${DRAIN_REMEDY}, then move work/ away, and start each group with --new, so that no job runs again`,
-  },
-} as const;
-
-type Store = keyof typeof STORES;
+type Store = keyof typeof SUBJECTS;
 
 /** Returns the error for a file whose format cannot be changed while it is open. */
 export function createInUseError(reason: string, path: string): DatabaseInUseError {
@@ -71,26 +60,19 @@ export function createInUseError(reason: string, path: string): DatabaseInUseErr
 /**
  * Returns the format of a file that has tables.
  *
- * @throws {UnusableDatabaseError} If this version can neither use nor migrate it.
+ * @throws {UnusableDatabaseError} If the format is newer than {@linkcode FORMAT}.
  */
 export function readFormat(sql: Sqlite, store: Store): number {
   const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
-  const { subject, olderRemedy } = STORES[store];
-  if (format > FORMAT) throw createNewerFormatError(subject, format, "restore a backup from before the migration");
-  if (format >= FIRST_FORMAT) return format;
-  const found = format > 0 ? `format ${format}` : "an earlier format";
-  throw new UnusableDatabaseError(
-    "unsupported",
-    `${subject} has ${found}, and this Ollie migrates formats from ${FIRST_FORMAT} on; ${olderRemedy}`,
-  );
+  if (format <= FORMAT) return format;
+  throw createNewerFormatError(SUBJECTS[store], format, "restore a backup from before the migration");
 }
 
-/** Finds the format of a dump, or of a `work/` from before there were numbers. Returns 0 for one before the first. */
+/** Finds the format of a dump, or of a `work/` of the first format, which records no number. */
 function inferFormat(schema: string): number {
   // The view is not queried, since another user may have replaced it by one that never ends.
   const [, number] = /CREATE VIEW ollie_format AS SELECT (\d+) /.exec(schema) ?? [];
-  if (number !== undefined) return Number(number);
-  return schema.includes("CREATE TABLE schedules ") ? FIRST_FORMAT : 0;
+  return number === undefined ? FIRST_FORMAT : Number(number);
 }
 
 /** Returns the error for a file of a later version. `otherRemedy` is the way to keep using this one. */
@@ -105,7 +87,7 @@ export function createNewerFormatError(subject: string, format: number, otherRem
 export function createReadOnlyError(store: Store, path: string, format: number): UnusableDatabaseError {
   return new UnusableDatabaseError(
     "forbidden",
-    `${STORES[store].subject} has format ${format}, and this process may not write it to migrate it to format ` +
+    `${SUBJECTS[store]} has format ${format}, and this process may not write it to migrate it to format ` +
       `${FORMAT}; let its owner, the user ${
         system.lstatSync(path).uid
       }, run ollie doctor on it, or use a writable copy`,
@@ -133,7 +115,7 @@ export interface MigrateOptions {
 export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema, onBegin }: MigrateOptions): void {
   const format = readFormat(sql, store);
   if (format === FORMAT) return;
-  const { subject, olderRemedy } = STORES[store];
+  const subject = SUBJECTS[store];
   // Each connection has a shared lock on the file, even while it is idle. So this one has kept other migrations out
   // since it read the format, and gets the exclusive lock only if no process relies on the old one.
   sql.exec("PRAGMA locking_mode = EXCLUSIVE");
@@ -145,7 +127,7 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
       }
       sql.exec(`DROP VIEW IF EXISTS ollie_format; ${FORMAT_VIEW}; PRAGMA user_version = ${FORMAT}`);
       if (hasCurrentSchema(sql)) return;
-      const remedy = `if another program has changed them, undo that; otherwise ${olderRemedy}`;
+      const remedy = "if another program has changed them, undo that; otherwise restore a backup";
       throw new UnusableDatabaseError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
     });
   } catch (error) {

@@ -120,7 +120,6 @@ const SPOILED: readonly (readonly [what: string, error: RegExp, spoil: (path: st
   ["an empty file", /empty; restore/, (path) => Deno.truncateSync(path)],
   ["a missing table", /tables were changed/, (path) => runSql(path, "DROP TABLE keys").close()],
   ["a newer schema", /format 99.*upgrade Ollie/, (path) => runSql(path, "PRAGMA user_version = 99").close()],
-  ["an older schema", /format 1.*copy its events/, (path) => runSql(path, "PRAGMA user_version = 1").close()],
   ["another program's database", /another program/, (path) => runSql(path, "PRAGMA application_id = 0").close()],
   ["a planted journal", /journal/, (path) => Deno.writeTextFileSync(`${path}-journal`, "x")],
   ["a planted link", /a link/, (path) => {

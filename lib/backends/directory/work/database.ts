@@ -44,9 +44,9 @@ import {
   Sqlite,
   suggestDiskRemedy,
 } from "../../../platform/sqlite/sqlite.ts";
-import { retryWhileInUse, UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
+import { retryWhileInUse } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { FIRST_FORMAT, FORMAT, FORMAT_VIEW, migrate } from "../../store/format.ts";
+import { FORMAT, FORMAT_VIEW, migrate } from "../../store/format.ts";
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
@@ -139,7 +139,6 @@ export class SharedDatabase implements AsyncDisposable {
       if (this.current?.isRemoved || this.current?.sql.isStopped) this.#close();
       if (this.current !== undefined) return this.current;
       this.#checkFence();
-      checkScheduleFiles(this.bus.path);
       checkOrphanedWal(this.bus.path);
       if (!create) Deno.lstatSync(`${this.bus.path}/work/${DATABASE_FILE}`);
       if (this.isOnNetwork) {
@@ -416,18 +415,6 @@ function getFailureMarker(busPath: string): string {
 /** Whether a database has only the tables of this version. Another user may have added a trigger that never ends. */
 function hasCurrentSchema(sql: Sqlite): boolean {
   return sql.readSchema() === SCHEMA.toSorted().join();
-}
-
-/** Refuses a bus that has schedules as files, as before the first format. They would never be published. */
-function checkScheduleFiles(busPath: string): void {
-  if (!lstatIfExists(`${busPath}/later`)?.isDirectory) return;
-  const hasFiles = (part: string) => tryOrUndefined(() => [...Deno.readDirSync(`${busPath}/later/${part}`)].length > 0);
-  if (!hasFiles("events") && !hasFiles("recurring")) return;
-  throw new UnusableDatabaseError(
-    "unsupported",
-    `later/ has schedules in an earlier format, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
-      "list them with ollie later of the Ollie that has made them, then move later/ away, and publish them again",
-  );
 }
 
 /** Refuses a WAL without its database, as an incomplete copy leaves it. SQLite would delete it, and begin anew. */

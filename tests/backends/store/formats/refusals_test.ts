@@ -3,15 +3,12 @@ import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { FIRST_FORMAT, FORMAT } from "../../../../lib/backends/store/format.ts";
 import { DISK_ERROR_REMEDY } from "../../../../lib/platform/sqlite/sqlite.ts";
-import { captureConsole } from "../../../support/console.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readTexts, runSql } from "../../sqlite/database.ts";
 import { MAILS, readTables, STORES, unpackSample } from "./sample.ts";
 
 const REFUSED = [
   ["a newer format", "PRAGMA user_version = 99", /has format 99.*; upgrade Ollie/],
-  ["an older format", "PRAGMA user_version = 4", /has format 4.*; finish its jobs/],
-  ["a format without a number", "PRAGMA user_version = 0; DROP TABLE schedules", /has an earlier format/],
   ["tables that the steps do not mend", "DROP INDEX by_due", /has other tables than format 7/],
 ] as const;
 
@@ -32,18 +29,6 @@ for (const store of STORES) {
     });
   }
 }
-
-Deno.test("a directory with schedules as files is refused, and its subscriber is warned", async () => {
-  using directory = temporaryDirectory();
-  using warnings = captureConsole("warn");
-  Deno.mkdirSync(`${directory.path}/later/recurring/cron-1`, { recursive: true });
-  await using bus = await openRawBus(directory.path);
-  await bus.publish("a", "1");
-  await assert.rejects(async () => await bus.later?.list(), { code: "unsupported", message: /move later\/ away/ });
-  assert.deepEqual(await readTexts(bus), ["1"]);
-  await bus.close();
-  assert.match(warnings.messages.join(), /later\/ has schedules in an earlier format/);
-});
 
 Deno.test("no bus is migrated, and no index replaced, until its other connection has closed", async () => {
   // The refusals wait together.
