@@ -61,7 +61,7 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/ninep.ts"),
   },
   move: {
-    summary: "move a bus, with its jobs and schedules, to a database or to NATS",
+    summary: "move a bus, with its jobs and schedules, to a SQLite bus or to NATS",
     load: () => importPath("./lib/cli/commands/move.ts"),
   },
   link: {
@@ -89,7 +89,7 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/prune.ts"),
   },
   backup: {
-    summary: "back up a database, also while it is in use",
+    summary: "back up a SQLite bus, also while it is in use",
     load: () => importPath("./lib/cli/commands/backup.ts"),
   },
   token: {

@@ -4,7 +4,7 @@ import { defineStoringBackend, type StoringBackend } from "../../lib/conformance
 import { pruneDatabase, pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-/** Returns a directory and a database, whose buses have these options. */
+/** Returns a directory and a SQLite bus, whose buses have these options. */
 export function defineLocalStores(busOptions: { readonly sync?: boolean } = {}): StoringBackend[] {
   const directory = defineStoringBackend("a directory", (stack) =>
     Promise.resolve(() => {
@@ -15,7 +15,7 @@ export function defineLocalStores(busOptions: { readonly sync?: boolean } = {}):
       };
     }));
 
-  const database = defineStoringBackend("a database", (stack) =>
+  const database = defineStoringBackend("a SQLite bus", (stack) =>
     Promise.resolve(() => {
       const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
       return {

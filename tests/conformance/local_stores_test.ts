@@ -1,4 +1,4 @@
-/** The basic parts of the conformance suite on a directory and on a database. tests/slow has the other parts. */
+/** The basic parts of the conformance suite on a directory and on a SQLite bus. tests/slow has the other parts. */
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";

@@ -28,7 +28,7 @@ Deno.test("a search finds an event if each word is in the topic or the payload",
   assert(!finds("error kitchen", "sensor.hall", "an error"));
 });
 
-Deno.test("a search ignores the other members of an envelope", () => {
+Deno.test("a search ignores the other fields of an envelope", () => {
   for (const text of ["payload", "type", "2026", "-at", "time"]) assert(!finds(text, "x:y", "red"), text);
   assert(finds("payload_base64", "x", '{"a":1,"payload_base64":"abcd"}'));
 });

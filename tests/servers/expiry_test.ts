@@ -47,7 +47,7 @@ async function checkLinkedState(stack: AsyncDisposableStack, store: RawBus, sour
   assert.deepEqual(stored.map(({ topic }) => topic), ["valve", "valve", "end"]);
 }
 
-Deno.test("a link from a database leaves no value that an expired event has replaced", async () => {
+Deno.test("a link from a SQLite bus leaves no value that an expired event has replaced", async () => {
   await using stack = new AsyncDisposableStack();
   const bus = openBus(stack);
   await checkLinkedState(stack, bus, bus);

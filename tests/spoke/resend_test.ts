@@ -11,7 +11,7 @@ import { temporaryDirectory } from "../support/temporary.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`${store} stores a resent event once, whatever its options are`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${scheme}${directory.path}/bus`);

@@ -1,8 +1,8 @@
 /// <reference lib="dom" />
 /**
  * The dashboard while it receives 5,000 events a second: which frames a browser drops, by its own timeline, and how
- * much processor time the longest one takes. The browser needs a new frame every 16.7 ms. It also drops frames when
- * other programs use the processor. So an empty page receives the same events in turn with the dashboard.
+ * much CPU time the longest one takes. The browser needs a new frame every 16.7 ms. It also drops frames when
+ * other programs use the CPU. So an empty page receives the same events in turn with the dashboard.
  */
 import type { Browser, Page } from "playwright-core";
 import { OFFER } from "../../lib/protocols/hub/agreement.ts";
@@ -29,7 +29,7 @@ interface TraceEvent {
   /** When the trace event began. */
   readonly ts: number;
   readonly dur?: number;
-  /** The processor time of the trace event. */
+  /** The CPU time of the trace event. */
   readonly tdur?: number;
 }
 
@@ -38,7 +38,7 @@ interface FrameWork {
   /** When the frame's work began and ended, in milliseconds. */
   readonly startedAt: number;
   readonly endedAt: number;
-  /** Processor time in milliseconds. */
+  /** CPU time in milliseconds. */
   readonly cpuMs: number;
 }
 
@@ -46,9 +46,9 @@ interface FrameWork {
 interface FrameStats {
   readonly drawn: number;
   readonly dropped: number;
-  /** Number of dropped frames for which the page needed more processor time than a frame lasts. */
+  /** Number of dropped frames for which the page needed more CPU time than a frame lasts. */
   readonly slow: number;
-  /** Processor time of the page for the longest one, in milliseconds. */
+  /** CPU time of the page for the longest one, in milliseconds. */
   readonly longest: number;
 }
 
@@ -186,7 +186,7 @@ function groupTasksByFrame(tasks: readonly TraceEvent[], frames: readonly TraceE
   let startedAt = 0;
   const pageTasks = tasks.filter(({ tid }) => tid === frames[0].tid).sort((a, b) => a.ts - b.ts);
   for (const { ts, dur = 0, tdur = 0 } of pageTasks) {
-    // The kernel's count of the processor time is coarse, and can exceed the time that has passed.
+    // The kernel's count of the CPU time is coarse, and can exceed the time that has passed.
     cpuMs += Math.min(dur, tdur) / 1000;
     if (!frames.some((frame) => frame.ts >= ts && frame.ts <= ts + dur)) continue;
     const endedAt = (ts + dur) / 1000;

@@ -138,7 +138,7 @@ export function connectSpoke({ port, token }: Omit<Hub, "mqttPort">): Promise<Cl
   });
 }
 
-/** Opens a connection for each request in flight. `fetch` would take as much processor time as the hub. */
+/** Opens a connection for each request in flight. `fetch` would take as much CPU time as the hub. */
 export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const authorization = token === undefined ? "" : `authorization: Bearer ${token}\r\n`;
   const request = new TextEncoder().encode(

@@ -70,7 +70,7 @@ export class NatsServer implements AsyncDisposable {
     return this.#child.pid;
   }
 
-  /** The server's processor time so far, in milliseconds. */
+  /** The server's CPU time so far, in milliseconds. */
   get cpu(): number {
     return readCpuMs(this.#child.pid);
   }

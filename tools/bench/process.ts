@@ -1,10 +1,10 @@
-/** The processor time, the memory and the writes of a running process, from Linux. */
+/** The CPU time, the memory and the writes of a running process, from Linux. */
 import { measureMs } from "./measure.ts";
 
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
 const CLOCK_TICK_MS = 10;
 
-/** Returns the processor time of all threads of a process in milliseconds, its own and the kernel's on its behalf. */
+/** Returns the CPU time of all threads of a process in milliseconds, its own and the kernel's on its behalf. */
 export function readCpuMs(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The second field is the program's name in parentheses, which may contain any character. So count the fields after
@@ -13,7 +13,7 @@ export function readCpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
 }
 
-/** Returns the processor time of the current threads of a process in milliseconds, finer than a tick. */
+/** Returns the CPU time of the current threads of a process in milliseconds, finer than a tick. */
 export function readPreciseCpuMs(pid: number): number {
   const readNs = ({ name }: Deno.DirEntry) => parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
   return Array.from(Deno.readDirSync(`/proc/${pid}/task`), readNs).reduce((a, b) => a + b) / 1e6;

@@ -26,7 +26,7 @@ const HANDSHAKE = Buffer.from(
     `Sec-WebSocket-Protocol: ${HUB_SUBPROTOCOL}\r\n\r\n`,
 );
 
-/** The members of an envelope that a client reads. */
+/** The fields of an envelope that a client reads. */
 interface Envelope {
   readonly type: string;
   readonly payload?: { readonly position?: string };

@@ -81,7 +81,7 @@ export class Server implements AsyncDisposable {
     return readMemoryMb(this.#child.pid);
   }
 
-  /** The server's processor time so far, in milliseconds. */
+  /** The server's CPU time so far, in milliseconds. */
   get cpu(): number {
     return readCpuMs(this.#child.pid);
   }

@@ -1,5 +1,5 @@
 /**
- * The load on a hub and its peers: `wsload`, a program in C that runs a thousand subscribers with little processor
+ * The load on a hub and its peers: `wsload`, a program in C that runs a thousand subscribers with little CPU
  * time. It is compiled from its source, which needs a C compiler.
  */
 import { fileURLToPath } from "node:url";

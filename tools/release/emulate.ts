@@ -29,7 +29,7 @@ async function downloadDeno(system: string, cwd: string): Promise<string> {
 async function testArm(directory: string, bundle: string): Promise<void> {
   const deno = `${await downloadDeno("linux-arm64-glibc", directory)}/deno`;
   Deno.chmodSync(deno, 0o755);
-  // The default processor authenticates pointers, which is slow to emulate.
+  // The default CPU authenticates pointers, which is slow to emulate.
   const qemu = ["/usr/bin/qemu-aarch64", "-cpu", "cortex-a72", "-L", "/usr/aarch64-linux-gnu"];
   const ollie = [...qemu, deno, "run", "--quiet", ...getBundleArguments(bundle)];
   await runProgram([Deno.execPath(), "run", "--allow-all", SMOKE_TEST, ...ollie]);

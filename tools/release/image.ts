@@ -1,5 +1,5 @@
 /**
- * The container image for the processor of this machine, which `docker load` and `podman load` read. Podman makes it,
+ * The container image for the CPU of this machine, which `docker load` and `podman load` read. Podman makes it,
  * without a registry, from the libraries of this Debian or Ubuntu.
  *
  * ```sh

@@ -1,5 +1,5 @@
 /**
- * Builds the `.deb` and the `.rpm` for each processor. They contain the executable, the manual page, completions and
+ * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions and
  * the units for systemd.
  *
  * ```sh
@@ -22,7 +22,7 @@ const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3";
 /** Formats of packages, by their names in nfpm. */
 export const FORMATS = ["deb", "rpm"] as const;
 
-/** The names of processors in Go, which nfpm translates to those of the formats. */
+/** The names of CPUs in Go, which nfpm translates to those of the formats. */
 const GO_ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 
 const SYSTEMD_UNITS = [

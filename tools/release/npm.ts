@@ -18,7 +18,7 @@ import { ROOT } from "./program.ts";
 import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import { unpack } from "./unpack.ts";
 
-/** The members of `package.json` that are the same in all packages. */
+/** The fields of `package.json` that are the same in all packages. */
 const COMMON_MANIFEST = {
   version: PACKAGE_METADATA.version,
   description: PACKAGE_METADATA.description,

@@ -12,7 +12,7 @@ export interface Target {
   readonly format: "tar.gz" | "zip";
   /** The name of the executable. */
   readonly executable: "ollie" | "ollie.exe";
-  /** The target's system and processor, by their names in Node and npm. */
+  /** The target's system and CPU, by their names in Node and npm. */
   readonly os: "linux" | "darwin" | "win32";
   readonly cpu: "x64" | "arm64";
 }

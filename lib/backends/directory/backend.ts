@@ -10,7 +10,9 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** Options of a directory that are not in its address. */
 export interface DirectoryOptions {
-  /** The default of the option `sync`, of each event and each worker in a directory or a database. `@default {true}` */
+  /**
+   * The default of the option `sync`, of each event and each worker in a directory or a SQLite bus. `@default {true}`
+   */
   readonly sync?: boolean | undefined;
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
@@ -30,7 +32,7 @@ export const directory: Backend<DirectoryOptions & UpkeepOptions> = {
   description: `Each event is a file in PATH/events. The first publisher creates the directory. It keeps all events
 until they are removed, for example by ollie prune. If PATH looks like another kind of address, write dir:PATH.
 
-Only a directory and a database take --no-sync.`,
+Only a directory and a SQLite bus take --no-sync.`,
   runsOn: "Deno",
   isShared: true,
   options: {},

@@ -37,7 +37,7 @@ export const MTIME_GRANULARITY_MS = 2000;
 /** The reason and the remedy if {@linkcode refusesColons} is true. */
 export const NO_COLONS_REASON =
   "its file system allows no colons in file names, and the name of each event has some; " +
-  'use a database there, with an address such as "sqlite:bus.db"';
+  'use a SQLite bus there, with an address such as "sqlite:bus.db"';
 
 /** Maximum size of {@linkcode checkedDirectories}. */
 const MAX_CHECKED_DIRECTORIES = 1000;

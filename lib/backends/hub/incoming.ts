@@ -1,5 +1,5 @@
 /**
- * Reads the messages of a hub. The server at an address may not be a hub, so this checks every member.
+ * Reads the messages of a hub. The server at an address may not be a hub, so this checks every field.
  *
  * @module
  */
@@ -105,7 +105,7 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
  * Returns the parts of an event that has its `at` and `time`, with each byte of its payload.
  *
  * @param hub name of the hub in errors
- * @param path the members of the message that lead to the payload, if the envelope is nested
+ * @param path the fields of the message that lead to the payload, if the envelope is nested
  * @throws {BusError} If the envelope is not one of a hub.
  */
 export function toEventParts(hub: string, event: ReceivedEvent, path?: MemberPath): EventParts {

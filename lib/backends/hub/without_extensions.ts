@@ -22,7 +22,7 @@ const REQUEST_EXTENSIONS: { readonly [Type in ClientMessageType]?: string } = {
   __work: "work groups",
 };
 
-/** The members of an envelope that must not be left out, with their names in errors. */
+/** The fields of an envelope that must not be left out, with their names in errors. */
 const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
   headers: "headers",
   due: "delayed events",
@@ -87,7 +87,7 @@ export function toBasicFrame(server: string, topic: string, envelope: string): s
 }
 
 /**
- * Reads an event. Further members of its envelope belong to the application, even if Ollie uses their names.
+ * Reads an event. Further fields of its envelope belong to the application, even if Ollie uses their names.
  *
  * @returns `undefined` if the frame is not an envelope
  */

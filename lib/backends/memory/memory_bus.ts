@@ -241,7 +241,7 @@ export class MemoryBus extends AbstractBus {
     if (from !== "now" && from !== "retained") {
       throw new BusError(
         "unsupported",
-        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory or a database",
+        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory or a SQLite bus",
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
@@ -266,7 +266,7 @@ export class MemoryBus extends AbstractBus {
       throw new BusError(
         "unsupported",
         `cannot begin the group ${group} with stored events: a mem: bus keeps none; ` +
-          "begin from now, or use a directory or a database",
+          "begin from now, or use a directory or a SQLite bus",
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });

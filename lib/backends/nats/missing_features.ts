@@ -1,5 +1,5 @@
 /**
- * The features of a directory and a database that NATS lacks. Refusals and `ollie move` take their reasons from this
+ * The features of a directory and a SQLite bus that NATS lacks. Refusals and `ollie move` take their reasons from this
  * table, and `docs/reference/nats.md` shows it.
  *
  * @module

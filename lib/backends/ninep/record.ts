@@ -11,7 +11,7 @@ import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 
-/** The members that each event has. */
+/** The fields that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
 
 const utf8 = new TextDecoder();
@@ -19,16 +19,16 @@ const utf8 = new TextDecoder();
 /**
  * Parses one line of JSON from the server.
  *
- * @param keys the required members, each a string
+ * @param keys the required fields, each a string
  * @param address the server, for the error
- * @throws {BusError} If a required member is missing.
+ * @throws {BusError} If a required field is missing.
  */
 export function parseRecord<Key extends string>(
   line: Uint8Array,
   keys: readonly Key[],
   address: string,
 ): Record<Key, string> & Readonly<Record<string, unknown>> {
-  // Text that is not JSON has no members.
+  // Text that is not JSON has no fields.
   const record: Readonly<Record<string, unknown>> | null = tryOrUndefined(() => JSON.parse(utf8.decode(line))) ?? null;
   const missing = keys.find((key) => typeof record?.[key] !== "string");
   if (missing !== undefined) {

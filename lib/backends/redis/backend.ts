@@ -28,7 +28,7 @@ export const redis: Backend<RedisOptions> = {
   description: `The events are in the Redis stream KEY, which ollie creates if it is missing. To log in, write
 USER:PASSWORD@ before HOST. To select a database, write its number before KEY: redis://HOST/2/KEY. rediss:// connects
 with TLS. The server must be Redis 7 or later, or Valkey. For a cluster, name one of its servers, or several with
-commas. For jobs and delayed events, use NATS, a directory or a database.
+commas. For jobs and delayed events, use NATS, a directory or a SQLite bus.
 
 With redis+sentinel:// or rediss+sentinel://, HOST is one or more Sentinels, and NAME is the name of the primary
 (master) that they monitor. With redis+unix://, PATH is a Unix socket, and &db=2 selects a database.

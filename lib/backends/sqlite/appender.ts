@@ -1,5 +1,5 @@
 /**
- * Adds events to a database. An event commits together with its headers and its changes of the ledger.
+ * Adds events to a SQLite bus. An event commits together with its headers and its changes of the ledger.
  *
  * The progress of producers rides in the log, so that a commit writes no further table. The table `producers` catches up
  * now and then, and a process rebuilds the rest from the tail of the log.
@@ -170,7 +170,7 @@ export class Appender {
   }
 }
 
-/** The producers of a database: those in their table, and those in the tail of the log. */
+/** The producers of a SQLite bus: those in their table, and those in the tail of the log. */
 class LoggedProducers extends Producers {
   /** The state of the database when this object last read the log, and the last number there. */
   #lastRead = { version: -1, rollbacks: 0, saves: 0, seq: 0 };

@@ -10,7 +10,7 @@ import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 /** A SQLite database as a bus. */
 export const sqlite: Backend<{ readonly sync?: boolean } & UpkeepOptions> = {
   name: "sqlite",
-  summary: "a database in one file, which needs no server",
+  summary: "a SQLite bus in one file, which needs no server",
   addresses: ["sqlite:FILE"],
   pattern: /^sqlite:/,
   description: `Each event is a row of a SQLite database, which is many times faster than a directory and needs less
@@ -22,7 +22,7 @@ It keeps all events until ollie prune or the --retention of a server removes the
   isShared: true,
   options: {},
   examples: [
-    ["ollie hub sqlite:bus.db", "serve a database"],
+    ["ollie hub sqlite:bus.db", "serve a SQLite bus"],
     ["echo red | ollie pub sqlite:bus.db color", "publish an event"],
     ["sqlite3 bus.db 'select time, topic, payload from events'", "query the events"],
   ],

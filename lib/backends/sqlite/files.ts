@@ -1,5 +1,5 @@
 /**
- * Creates and checks the files of a database. The file cannot be rebuilt, so an invalid one is refused and left
+ * Creates and checks the files of a SQLite bus. The file cannot be rebuilt, so an invalid one is refused and left
  * unchanged.
  *
  * ```

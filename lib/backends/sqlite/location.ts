@@ -1,5 +1,5 @@
 /**
- * The location of a bus in a database.
+ * The location of a SQLite bus.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
 
-/** Describes the bus in a database, which may be missing. */
+/** Describes a SQLite bus, which may be missing. */
 export function locateDatabase(path: string): BusLocation {
   // Opening the database reports other failures.
   const exists = () => tryOrUndefined(() => ignoreNotFound(() => system.statSync(path)) !== undefined) ?? true;

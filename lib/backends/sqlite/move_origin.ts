@@ -1,5 +1,5 @@
 /**
- * A database as the old bus of a move. Its fence is `FILE-run/moved-to`, so a copy of the file has none.
+ * A SQLite bus as the old bus of a move. Its fence is `FILE-run/moved-to`, so a copy of the file has none.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { DatabaseConnection } from "./connection.ts";
 import { checkFinished } from "./files.ts";
 
 /**
- * Opens a database for the time of its move. It throws the errors of SQLite and of the system, as the methods do.
+ * Opens a SQLite bus for the time of its move. It throws the errors of SQLite and of the system, as the methods do.
  *
  * @param name the name of the bus, for errors
  */

@@ -1,5 +1,5 @@
 /**
- * A database as the new bus of a move. It holds all that a directory or a database does.
+ * A SQLite bus as the new bus of a move. It holds all that a directory or a SQLite bus does.
  *
  * Each event keeps its id and its sequence number, and the epochs come along. So each position stays valid. Until the
  * last transaction, the file has another application id, for which each other process refuses it.
@@ -41,7 +41,7 @@ const PLAIN_TABLES = ["workers", "leases", "jobs", "attempts", "starts", "outbox
 const BATCH_BYTES = 4 * 1024 * 1024;
 const ROW_OVERHEAD_BYTES = 256;
 
-/** One database, for the time of a move into it. Its methods throw the errors of SQLite and of the system. */
+/** One SQLite bus, for the time of a move into it. Its methods throw the errors of SQLite and of the system. */
 export class DatabaseTarget implements MoveTarget {
   readonly address: string;
   readonly #path: string;
@@ -126,7 +126,7 @@ export class DatabaseTarget implements MoveTarget {
   }
 
   /**
-   * Copies a group. A directory may know only by their dates which events the group has passed. A database knows only
+   * Copies a group. A directory may know only by their dates which events the group has passed. A SQLite bus knows only
    * the position, and the finished events after it.
    */
   async #copyGroup({ table, sql }: SourceStore, group: Group): Promise<void> {
@@ -208,7 +208,7 @@ function deleteContent(sql: Sqlite): void {
   for (const name of tables) sql.exec(`DELETE FROM ${name}`);
 }
 
-/** Returns the row that an event or a tombstone has in a database. */
+/** Returns the row that an event or a tombstone has in a SQLite bus. */
 function convertRow({ table }: SourceStore, { row, event }: SourceRow, removalSeq: number): CopiedRow {
   const { seq, id, topic } = row;
   const key = DATABASE_ID_FORMAT.toKey(id);

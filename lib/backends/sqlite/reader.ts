@@ -1,5 +1,5 @@
 /**
- * Reads a database for its subscriptions and its catalog. Each page is one short query. So a stalled subscriber holds
+ * Reads a SQLite bus for its subscriptions and its catalog. Each page is one short query. So a stalled subscriber holds
  * no transaction, and does not keep a checkpoint from emptying the log.
  *
  * @module
@@ -115,7 +115,7 @@ export class DatabaseReader implements TableReader {
   }
 }
 
-/** The events of a database by day and by name. A name is `TIME_TOPIC_ID`, or that of a file which has moved here. */
+/** The events of a SQLite bus by day and by name. A name is `TIME_TOPIC_ID`, or that of a file which has moved here. */
 export class DatabaseCatalog extends TableCatalog {
   readonly #name: string;
   readonly #connect: () => Promise<DatabaseConnection>;

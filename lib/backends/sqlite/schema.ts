@@ -1,5 +1,5 @@
 /**
- * The tables of a database. Each change of them needs a step in `../store/format.ts`.
+ * The tables of a SQLite bus. Each change of them needs a step in `../store/format.ts`.
  *
  * @module
  */
@@ -50,7 +50,7 @@ export function hasCurrentSchema(sql: Sqlite): boolean {
   return DATABASE_SCHEMA.every((statement) => schema.includes(statement));
 }
 
-/** The events of a database. Their rows hold the payloads. */
+/** The events of a SQLite bus. Their rows hold the payloads. */
 export class DatabaseTable extends EventTable {
   constructor(sql: Sqlite) {
     super(sql, DATABASE_ID_FORMAT);

@@ -1,5 +1,6 @@
 /**
- * Publishes to a database for a program that then exits. It loads neither subscriptions nor workers, nor Node's timers.
+ * Publishes to a SQLite bus for a program that then exits. It loads neither subscriptions nor workers, nor Node's
+ * timers.
  *
  * @module
  */

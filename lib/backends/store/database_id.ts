@@ -1,5 +1,5 @@
 /**
- * The ids of a database's events. They include those of a directory, so a stream of NATS reads each moved id by them.
+ * The ids of a SQLite bus's events. They include those of a directory, so a stream of NATS reads each moved id by them.
  *
  * @module
  */
@@ -9,14 +9,14 @@ import type { IdFormat } from "./event_table.ts";
 const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
 
 /**
- * The ids of a database. An id is the digits of its time and a Z, and is its own key. It is short because the table has
- * each key twice.
+ * The ids of a SQLite bus. An id is the digits of its time and a Z, and is its own key. It is short because the table
+ * has each key twice.
  *
  * An event that has moved here from a directory keeps the name of its file as its id. Its key is the id that its time
  * would have, a slash, and that name.
  */
 export const DATABASE_ID_FORMAT: IdFormat = {
-  store: "a database",
+  store: "a SQLite bus",
   example: "20260508123456123456789Z",
   isId: (text) => ID_PATTERN.test(text) || isEventName(text),
   toKey: (id) => isFileName(id) ? `${formatId(parseNameTime(id))}/${id}` : id,

@@ -1,6 +1,6 @@
 /**
  * The names of event files in a directory: `<time>_<topic>`, as the shell pair `inotify-pub` and `inotify-sub` writes
- * them. A name is the event's id, also after a move to a database.
+ * them. A name is the event's id, also after a move to a SQLite bus.
  *
  * @module
  */

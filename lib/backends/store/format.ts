@@ -1,5 +1,5 @@
 /**
- * The numbered formats of a database and of a directory's `work/`, and the migration from each to the next.
+ * The numbered formats of a SQLite bus and of a directory's `work/`, and the migration from each to the next.
  *
  * A file has the number of its format in `user_version`, and again in the view `ollie_format`, since the `.dump` of
  * sqlite3 keeps only that. CONTRIBUTING.md says how to add a step.

@@ -1,6 +1,7 @@
 /**
  * The ledger: the keys, producers and schedules that a store keeps beside its events. It decides whether an event is
- * stored now, later or not at all. A directory, a database and `mem:` have the same tables, and follow the same rules:
+ * stored now, later or not at all. A directory, a SQLite bus and `mem:` have the same tables, and follow the same
+ * rules:
  *
  * - A retry of a producer gets the first result, and changes nothing.
  * - A key belongs to its topic. On an event, the first one wins for its window.

@@ -1,5 +1,5 @@
 /**
- * The upkeep of a directory or a database. While the bus has a subscriber, a server or retention, it publishes the
+ * The upkeep of a directory or a SQLite bus. While the bus has a subscriber, a server or retention, it publishes the
  * events that are due and removes the expired ones. A worker counts through its subscription. A bus on NATS has upkeep
  * only for its retention.
  *

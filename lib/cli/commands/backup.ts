@@ -1,5 +1,5 @@
 /**
- * `ollie backup`: copies a database into a file, also while it is in use.
+ * `ollie backup`: copies a SQLite bus into a file, also while it is in use.
  *
  * @module
  */
@@ -25,15 +25,15 @@ const options = HELP_OPTION;
 export const command: Command = {
   name: "backup",
   operands: [{ value: "BUS", backends: ["sqlite"] }, { value: "FILE" }],
-  description: `Copy the database BUS into FILE, with its events, jobs and schedules, also while it is in use. The copy
-replaces FILE once it is whole and synced, so a failure leaves an earlier backup as it was. To restore the bus, stop its
-programs, remove its file with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
+  description: `Copy BUS, a SQLite bus, into FILE, with its events, jobs and schedules, also while it is in use. The
+copy replaces FILE once it is whole and synced, so a failure leaves an earlier backup as it was. To restore the bus,
+stop its programs, remove its file with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
 
 The copy has each event that was acknowledged before the command began, and only you can read it. ollie refuses to
 replace another bus, its backup, or a file with later events than BUS. For other stores, see docs/guides/backup.md.`,
   options,
   examples: [
-    ["ollie backup sqlite:bus.db backup.db", "back up a database"],
+    ["ollie backup sqlite:bus.db backup.db", "back up a SQLite bus"],
     ["ollie doctor sqlite:backup.db", "check the backup"],
   ],
 };

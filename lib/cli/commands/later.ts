@@ -74,7 +74,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { later } = bus;
   if (later === undefined) {
     throw new UsageError(
-      `cannot list the delayed events of ${address}: it is not a directory, a database, a hub, or NATS; ` +
+      `cannot list the delayed events of ${address}: it is not a directory, a SQLite bus, a hub, or NATS; ` +
         "name one of these",
     );
   }

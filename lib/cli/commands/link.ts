@@ -39,11 +39,11 @@ export const command: Command = {
   description: `Copy (replicate) new events from the bus FROM to the bus TO, until SIGINT or SIGTERM. With --cursor,
 copy the stored events, too.
 
-ollie creates a missing database or stream. It creates a missing directory as TO, and waits for one as FROM.
+ollie creates a missing SQLite bus or stream. It creates a missing directory as TO, and waits for one as FROM.
 
-TO receives each event at least once, and ollie retries while TO is unreachable. If TO is a directory or a database, the
-event keeps its time. With --cursor, no event is missed between two runs. After a crash, ollie sends a few events again.
-A directory, a database and a stream of NATS or Redis drop these duplicates.
+TO receives each event at least once, and ollie retries while TO is unreachable. If TO is a directory or a SQLite bus,
+the event keeps its time. With --cursor, no event is missed between two runs. After a crash, ollie sends a few events
+again. A directory, a SQLite bus and a stream of NATS or Redis drop these duplicates.
 
 A link that is stopped has 5 seconds to finish. It exits with status 1 if it has skipped or dropped an event.
 

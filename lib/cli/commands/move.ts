@@ -1,5 +1,5 @@
 /**
- * `ollie move`: moves a directory or a database, with all its state, into a new store.
+ * `ollie move`: moves a directory or a SQLite bus, with all its state, into a new store.
  *
  * @module
  */
@@ -39,9 +39,9 @@ const options = {
 export const command: Command = {
   name: "move",
   operands: [{ value: "FROM", backends: FROM_BACKENDS }, { value: "TO", backends: TO_BACKENDS }],
-  description: `Move (migrate) the directory or database FROM into TO, a new database or a new stream of NATS. Events
-keep their order, times and headers, and jobs their states. Work groups, schedules and keys go on. Cursors and the
-clients of a hub resume where they were.
+  description: `Move (migrate) the directory or SQLite bus FROM into TO, a new SQLite bus or a new stream of NATS.
+Events keep their order, times and headers, and jobs their states. Work groups, schedules and keys go on. Cursors and
+the clients of a hub resume where they were.
 
 Stop the hubs, workers and subscribers of FROM first, and start them with TO afterwards. Before it writes anything,
 ollie lists what TO cannot hold, and each unreadable file. If there are any, it stops, unless you give --force.
@@ -50,11 +50,11 @@ From then on FROM refuses use, and names TO. TO refuses use until it is complete
 same command again.
 
 FROM keeps its data. To return to it, remove the files moved-to and tmp from a directory, or FILE-run/moved-to of a
-database. It then lacks all that has happened on TO.`,
+SQLite bus. It then lacks all that has happened on TO.`,
   options,
   examples: [
-    ["ollie move /tmp/a sqlite:bus.db", "move a directory into a database"],
-    ["ollie move --replicas 3 sqlite:bus.db nats://a,b,c/app", "move a database to a cluster"],
+    ["ollie move /tmp/a sqlite:bus.db", "move a directory into a SQLite bus"],
+    ["ollie move --replicas 3 sqlite:bus.db nats://a,b,c/app", "move a SQLite bus to a cluster"],
   ],
 };
 
@@ -66,11 +66,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const [from, to] = operands.map((operand) => parseBusOperand(operand));
   const location = await findBackend(from).locate?.(from);
   if (location === undefined) {
-    throw new UsageError(`cannot move ${from}: it is not a directory or a database; ollie link copies its events`);
+    throw new UsageError(`cannot move ${from}: it is not a directory or a SQLite bus; ollie link copies its events`);
   }
   if (!TO_BACKENDS.includes(findBackend(to).name)) {
     throw new UsageError(
-      `cannot move a bus to ${to}: name a new database, sqlite:FILE, or a new stream, nats://HOST/PREFIX`,
+      `cannot move a bus to ${to}: name a new SQLite bus, sqlite:FILE, or a new stream, nats://HOST/PREFIX`,
     );
   }
   const busOptions = await readBusOptions(to, backendFlags);
@@ -109,7 +109,9 @@ export async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Returns the permissions of a new database: it is for the owner of a bus, and for the users who can write to that. */
+/**
+ * Returns the permissions of a new SQLite bus: it is for the owner of a bus, and for the users who can write to that.
+ */
 function choosePermissions(location: BusLocation, isDirectory: boolean): Permissions {
   const { path } = inspectPath(location.path);
   const { uid } = Deno.lstatSync(path);

@@ -1,5 +1,5 @@
 /**
- * `ollie prune`: removes old events from a directory, a database or a stream of NATS.
+ * `ollie prune`: removes old events from a directory, a SQLite bus or a stream of NATS.
  *
  * @module
  */
@@ -74,7 +74,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const address = parseBusOperand(operands[0]);
   if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
-    throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
+    throw new UsageError(`cannot prune ${address}: it is not a directory, a SQLite bus or NATS`);
   }
   const isErasure = values.keep === "0";
   if (isErasure && values["keep-latest"]) throw new UsageError("--keep 0 erases whole topics; leave out --keep-latest");

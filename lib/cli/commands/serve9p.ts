@@ -46,7 +46,7 @@ export const command: Command = {
   name: "serve9p",
   operands: [SERVED_BUS_OPERAND],
   description: `Serve a bus as files, over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. Without BUS or
-$OLLIE_BUS, it serves mem:, a bus in memory that is lost at exit. It creates a missing directory, database or stream.
+$OLLIE_BUS, it serves mem:, a bus in memory that is lost at exit. It creates a missing directory, SQLite bus or stream.
 
 To subscribe, read the file event or event.json. To receive only some topics, first write a filter into the open file.
 To publish, write lines of TOPIC PAYLOAD into pub, or lines of {"topic": TOPIC, "payload": PAYLOAD} into pub.json. After

@@ -20,7 +20,7 @@ import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  ...createFormatOptions("an object with the same members, on a line"),
+  ...createFormatOptions("an object with the same fields, on a line"),
   ...HELP_OPTION,
 } as const;
 
@@ -40,7 +40,7 @@ If BUS is a server, ollie downloads all of its events to count them.`,
   ],
 };
 
-/** The members of a description, in their order. Unknown ones are `undefined`. */
+/** The fields of a description, in their order. Unknown ones are `undefined`. */
 type Description = Readonly<Record<string, string | number | readonly RecordedCursor[] | undefined>>;
 
 /** Runs `ollie stat`. */
@@ -78,7 +78,7 @@ export async function run(args: readonly string[]): Promise<number> {
   return status;
 }
 
-/** Formats a member. Each cursor has a line. */
+/** Formats a field. Each cursor has a line. */
 function formatMember(name: string, value: Description[string]): string[] {
   if (value === undefined) return [];
   if (typeof value !== "object") return [`${name.padEnd(9)} ${value}\n`];

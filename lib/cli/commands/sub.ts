@@ -72,7 +72,7 @@ Without --format, ollie prints a single event exactly as it was published, also 
 topic. If the options can select several events, it ends each with a newline, unless the payload has one. With -f raw,
 it adds nothing.
 
-ollie waits for a missing directory, and creates a missing database or stream. TOPICS AND FILTERS, below, explains
+ollie waits for a missing directory, and creates a missing SQLite bus or stream. TOPICS AND FILTERS, below, explains
 FILTER. A template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\
 and \\{.
 

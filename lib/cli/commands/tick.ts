@@ -42,7 +42,7 @@ export async function run(args: readonly string[]): Promise<number> {
   requireBus(resolved.location);
   if (bus.later?.publishDue === undefined) {
     throw new UsageError(
-      `cannot publish the delayed events of ${address}: it is not a directory or a database; ` +
+      `cannot publish the delayed events of ${address}: it is not a directory or a SQLite bus; ` +
         "name one of these, since a hub, a 9P server and NATS publish their own",
     );
   }

@@ -52,7 +52,7 @@ export function parseBusOperand(operand: string | undefined, { defaultAddress, h
       `cannot use ${quoteAddress(address)}${operand === undefined ? ` of $${BUS_VARIABLE}` : ""} as a bus: ${reason}`,
     );
   if (isPath(address) && /\.(?:db|sqlite3?)$/i.test(address) && isMissingDirectory(address)) {
-    throw createError(`a database needs its prefix; write ${quoteShellWord(`sqlite:${address}`)}`);
+    throw createError(`a SQLite bus needs its prefix; write ${quoteShellWord(`sqlite:${address}`)}`);
   }
   if (isPath(address) && !HOST_AND_PORT.test(address)) checkDirectorySupport(address);
   const isAbsolute = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);

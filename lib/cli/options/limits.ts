@@ -45,7 +45,7 @@ export const RETENTION_OPTION = {
     value: "RULE",
     many: true,
     help: `remove old events while serving, by a RULE such as older-than=7d or keep=100000; BUS must be a directory, a
-database or NATS. RULE takes the limits of ollie prune and topic=FILTER, joined by commas: older-than=7d,max-bytes=1G.
+SQLite bus or NATS. RULE takes the limits of ollie prune and topic=FILTER, joined by commas: older-than=7d,max-bytes=1G.
 With several rules, the first one that matches an event applies`,
   },
 } as const satisfies OptionTable;
@@ -59,7 +59,7 @@ With several rules, the first one that matches an event applies`,
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];
   if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
-    throw new UsageError(`--retention needs a directory, a database or NATS, not ${address}`);
+    throw new UsageError(`--retention needs a directory, a SQLite bus or NATS, not ${address}`);
   }
   const rules = texts.map(parseRule);
   if (!rules.some(hasLimit)) {

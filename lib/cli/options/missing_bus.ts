@@ -1,5 +1,5 @@
 /**
- * A directory or a database that does not exist yet. Its path may have been mistyped.
+ * A directory or a SQLite bus that does not exist yet. Its path may have been mistyped.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The option `--no-sync` of the subcommands that write to a directory or a database.
+ * The option `--no-sync` of the subcommands that write to a directory or a SQLite bus.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export const NO_SYNC_OPTION = {
 export function parseSync(values: { readonly "no-sync"?: boolean }, backend: Backend): boolean {
   if (!values["no-sync"]) return true;
   if (backend.locate === undefined) {
-    throw new UsageError("--no-sync needs a directory or a database: a server decides itself when it syncs");
+    throw new UsageError("--no-sync needs a directory or a SQLite bus: a server decides itself when it syncs");
   }
   return false;
 }

@@ -12,7 +12,7 @@ import { formatList } from "../options/args.ts";
 const utf8 = new TextEncoder();
 const NEWLINE = 10;
 
-/** Members of an event that a template can name. */
+/** Fields of an event that a template can name. */
 const FIELD_GETTERS: Readonly<Record<string, (event: RawEvent) => Uint8Array>> = {
   id: ({ id }) => utf8.encode(id),
   time: ({ time }) => utf8.encode(time),
@@ -25,7 +25,7 @@ const HEADER_PREFIX = "headers.";
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", "0": "\0", "\\": "\\", "{": "{" };
 
-/** An escape, the name of a member in braces, or plain text. Any other backslash or `{` is an error. */
+/** An escape, the name of a field in braces, or plain text. Any other backslash or `{` is an error. */
 const TOKEN_PATTERN = /\\(?<escaped>[^])|\{(?<name>[^{}]*)\}|(?<text>[^\\{]+)|(?<wrong>[^])/g;
 
 /** A template that has been parsed. */
@@ -43,11 +43,11 @@ export interface EventTemplate {
 /**
  * Parses a template.
  *
- * `{id}`, `{time}`, `{topic}`, `{payload}` and `{headers.NAME}` stand for the members of an event. A header that an
+ * `{id}`, `{time}`, `{topic}`, `{payload}` and `{headers.NAME}` stand for the fields of an event. A header that an
  * event lacks is empty. The escapes are `\n`, `\t`, `\0`, `\\` and `\{`.
  *
  * @param endsInNul whether the caller writes a NUL character after each event
- * @throws {UsageError} If the template names another member, or is not complete.
+ * @throws {UsageError} If the template names another field, or is not complete.
  */
 export function parseTemplate(text: string, option: string, endsInNul = false): EventTemplate {
   const parts: (Uint8Array | ((event: RawEvent) => Uint8Array))[] = [];

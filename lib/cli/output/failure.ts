@@ -42,7 +42,7 @@ export function reportFailure(commandName: string, error: unknown): number {
 export interface LogDetails {
   /** How serious the message is. `@default {"info"}` */
   readonly level?: "info" | "warning" | "error";
-  /** Further members, such as the number of a connection. */
+  /** Further fields, such as the number of a connection. */
   readonly [name: string]: string | number | undefined;
 }
 

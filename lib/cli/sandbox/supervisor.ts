@@ -37,7 +37,7 @@ export type ServedBusFlags = { readonly retention?: readonly string[]; readonly 
  * Reads the options for the bus of a server.
  *
  * @param backendFlags options of its backend
- * @param values the options of a server for a directory or a database
+ * @param values the options of a server for a directory or a SQLite bus
  * @throws {UsageError} If they do not go together.
  * @throws {CommandError} If a file that one of the options names cannot be read.
  */

@@ -45,7 +45,7 @@ export interface ServedBus {
   readonly options: RawBusOptions;
   /** The retention limits that the server enforces on the bus. */
   readonly retention: readonly PruneRule[];
-  /** Whether acknowledgements wait for the disk, if the bus is a directory or a database. */
+  /** Whether acknowledgements wait for the disk, if the bus is a directory or a SQLite bus. */
   readonly sync: boolean;
 }
 
@@ -59,7 +59,7 @@ export interface Supervisor<Ready> {
   readonly failed: Promise<Error>;
 
   /**
-   * Opens the bus. A directory or a database is made if it is missing, and kept within its limits for as long as the
+   * Opens the bus. A directory or a SQLite bus is made if it is missing, and kept within its limits for as long as the
    * bus is open.
    *
    * @throws {BusError} If the bus cannot be opened, or the directory cannot be made.

@@ -33,7 +33,7 @@ export async function until(description: string, check: () => boolean | Promise<
   for (let checkedAt = start; !await check(); checkedAt = realNow()) {
     const now = realNow();
     if (now - start > DEADLINE_MS) throw new Error(`${description} did not come within ${DEADLINE_MS} ms`);
-    // A check may list thousands of files. Leave most of the processor to the processes that the test waits for.
+    // A check may list thousands of files. Leave most of the CPU to the processes that the test waits for.
     await new Promise((resolve) => setTimeout(resolve, Math.max(10, 4 * (now - checkedAt))));
   }
 }

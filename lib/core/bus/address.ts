@@ -59,7 +59,7 @@ function redactAfterScheme(rest: string): string {
 export function parseDatabasePath(address: string): string {
   const path = address.slice("sqlite:".length);
   const createAddressError = (remedy: string) =>
-    new BusError("invalid", `${quoteAddress(address)} is not the address of a database: ${remedy}`);
+    new BusError("invalid", `${quoteAddress(address)} is not the address of a SQLite bus: ${remedy}`);
   if (path === ":memory:") throw createAddressError("for a bus in memory, write mem:");
   if (path.startsWith("~/")) throw createAddressError("the shell leaves ~ as it is there; write $HOME in its place");
   if (/\?\w+=/.test(path)) throw createAddressError("it takes no options; write sqlite:FILE alone");

@@ -71,7 +71,7 @@ export const NO_CAPABILITIES: Capabilities = {
   select: false,
 };
 
-/** The capabilities of a directory and of a database. */
+/** The capabilities of a directory and of a SQLite bus. */
 export const FILE_CAPABILITIES: Capabilities = {
   replay: true,
   tombstones: true,

@@ -67,7 +67,7 @@ export interface DelayedEvents {
   cancelKey(topic: string, key: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due at the call. Only a directory, a database and `mem:` have this method.
+   * Publishes the events that are due at the call. Only a directory, a SQLite bus and `mem:` have this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If an event cannot be published.

@@ -91,7 +91,7 @@ export interface Pruned {
   readonly retained: number;
   /** Number of events beyond the limits that stay, since they are the latest of a topic in which an older one stays. */
   readonly latest: number;
-  /** Why the files of a directory or a database may still have removed payloads, with a remedy. */
+  /** Why the files of a directory or a SQLite bus may still have removed payloads, with a remedy. */
   readonly unerasedReason?: string | undefined;
 }
 
@@ -155,8 +155,8 @@ export interface Upkeep {
   /**
    * Opens the store now instead of at its first use, and creates it if it is missing.
    *
-   * @param onFailure called once if the files of a database are replaced or damaged. The bus then takes no more events,
-   *   so the process should exit
+   * @param onFailure called once if the files of a SQLite bus are replaced or damaged. The bus then takes no more
+   *   events, so the process should exit
    * @throws {BusError} If the store cannot be opened or created.
    */
   openStore(onFailure: (error: BusError) => void): Promise<void>;

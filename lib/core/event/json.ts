@@ -1,5 +1,5 @@
 /**
- * Formats an event as one line of JSON, and its parts as members of other JSON.
+ * Formats an event as one line of JSON, and its parts as fields of other JSON.
  *
  * @module
  */
@@ -30,7 +30,7 @@ const utf8 = new TextEncoder();
 export const PAYLOAD_ENCODINGS = ["auto", "text", "base64"] as const;
 
 /**
- * The member that holds a payload in JSON:
+ * The field that holds a payload in JSON:
  *
  * - `auto`: `payload`, a JSON value or a string, by the event's `content-type` or else by its bytes.
  * - `text`: `payload_text`, always a string; `payload_base64` if the bytes are not UTF-8.
@@ -85,15 +85,15 @@ function toUnicodeEscape(character: string): string {
 }
 
 /**
- * Formats a payload as members of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
+ * Formats a payload as fields of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
  * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
  * their limits becomes `null`.
  *
  * @param event the event's payload, and the headers that may declare its type
- * @param encoding selects which members hold the payload
+ * @param encoding selects which fields hold the payload
  * @param isLossless whether the reader restores each byte of JSON other than a string, given its text
  * `@default for the reader of encodeEventJson`
- * @returns the members, without braces around them
+ * @returns the fields, without braces around them
  */
 export function formatPayloadMembers(
   { payload, headers }: EventContent,
@@ -137,24 +137,24 @@ export function toSingleLineJson(json: string): string {
   return json.includes("\n") || json.includes("\r") ? json.trim().replace(/[\r\n]+/g, " ") : json.trim();
 }
 
-/** Formats a payload as the member that holds each of its bytes. */
+/** Formats a payload as the field that holds each of its bytes. */
 function formatBase64Member(payload: Uint8Array | string): string {
   return `"payload_base64":"${encodeBase64(typeof payload === "string" ? utf8.encode(payload) : payload)}"`;
 }
 
 /**
- * Formats headers as a member that follows others.
+ * Formats headers as a field that follows others.
  *
- * @returns a comma and the member; an empty text if there are none
+ * @returns a comma and the field; an empty text if there are none
  */
 export function formatHeadersMember(headers: EventHeaders | undefined): string {
   return headers === undefined ? "" : `,"headers":${JSON.stringify(headers)}`;
 }
 
 /**
- * Formats the time of the original of a copy as a member that follows others.
+ * Formats the time of the original of a copy as a field that follows others.
  *
- * @returns a comma and the member; an empty text if there is none
+ * @returns a comma and the field; an empty text if there is none
  */
 function formatOriginalTimeMember(time: string | undefined): string {
   return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;

@@ -41,7 +41,7 @@ export interface LinkEnd {
   /** The name of the bus in errors and in the log, such as its address. */
   readonly name: string;
   /**
-   * Whether the bus exists. A link needs the identity of its source, but asking a directory or a database for its
+   * Whether the bus exists. A link needs the identity of its source, but asking a directory or a SQLite bus for its
    * identity creates it. With this function, a link asks only a source that exists.
    *
    * @default a function that returns true
@@ -104,7 +104,7 @@ const DRAIN_TIMEOUT_MS = 5000;
 
 /**
  * Copies events from one bus to another until it is closed, as `ollie link` does. Each event arrives at least once, in
- * order. If the target is a directory or a database, it stores each event only once, with its original time. The link
+ * order. If the target is a directory or a SQLite bus, it stores each event only once, with its original time. The link
  * does not close the buses.
  *
  * @param from the bus to read, or that bus with a name for messages

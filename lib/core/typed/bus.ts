@@ -53,7 +53,7 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
   readonly "~events"?: Required<Events> | undefined;
 
   /**
-   * Publishes one event. When the promise resolves, the bus has it. In a directory or a database, it then survives a
+   * Publishes one event. When the promise resolves, the bus has it. In a directory or a SQLite bus, it then survives a
    * power cut. Events keep the order of the calls, even if the caller does not wait for each.
    *
    * @param name `type`, `type:id` or `{ type, id }`

@@ -298,7 +298,7 @@ export class RawJob extends RawEvent {
 
   /**
    * Restarts the job's acknowledgement timeout. NATS redelivers a job when its ack wait expires. A worker in a
-   * directory or a database keeps its jobs for as long as its process lives.
+   * directory or a SQLite bus keeps its jobs for as long as its process lives.
    *
    * @throws {BusError} If the job is not this worker's any more.
    */

@@ -13,9 +13,9 @@ import { formatFullPayload, type FullPayload } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
 import { formatLink, navigate } from "./view.ts";
 
-/** Number of members that a branch shows at first, and that each click adds. */
+/** Number of fields that a branch shows at first, and that each click adds. */
 const MEMBERS_PER_PAGE = 100;
-/** Maximum number of members that a tree shows before the user expands a branch. Most payloads have fewer. */
+/** Maximum number of fields that a tree shows before the user expands a branch. Most payloads have fewer. */
 const MAX_EXPANDED_MEMBERS = 200;
 /** Maximum length of a text in the tree. */
 const MAX_CHARACTERS = 10_000;
@@ -65,7 +65,7 @@ async function copyToClipboard(text: string): Promise<boolean> {
   return isCopied;
 }
 
-/** A payload in full: a tree for JSON with members, and text for any other. */
+/** A payload in full: a tree for JSON with fields, and text for any other. */
 export function Payload({ payload: { value, displayText } }: { payload: FullPayload }) {
   if (!isBranch(value)) return <pre class="box">{displayText}</pre>;
   return (
@@ -84,9 +84,9 @@ declare global {
 }
 
 interface BranchProps {
-  /** An object or an array with members. */
+  /** An object or an array with fields. */
   readonly branch: Readonly<Record<string, unknown>>;
-  /** Number of members that may still be expanded when the tree is first drawn. All branches share it. */
+  /** Number of fields that may still be expanded when the tree is first drawn. All branches share it. */
   readonly expandBudget: { remaining: number };
 }
 
@@ -125,7 +125,7 @@ function Members({ branch, expandBudget }: BranchProps) {
   );
 }
 
-/** Only an open branch draws its members, so a large value is shown as fast as a small one. */
+/** Only an open branch draws its fields, so a large value is shown as fast as a small one. */
 function Branch({ name, branch, expandBudget }: BranchProps & { name: string }) {
   const count = Object.keys(branch).length;
   const [isOpen, setOpen] = useState(() => {
@@ -146,7 +146,7 @@ function Branch({ name, branch, expandBudget }: BranchProps & { name: string }) 
   );
 }
 
-/** Formats a value without members as JSON. */
+/** Formats a value without fields as JSON. */
 function formatLeaf(value: unknown): string {
   const text = JSON.stringify(value);
   return text.length <= MAX_CHARACTERS

@@ -38,7 +38,7 @@ export function decodeBase64(text: string): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** Decodes a member of a JSON object. Returns `undefined` if it is not a text in base64. */
+/** Decodes a field of a JSON object. Returns `undefined` if it is not a text in base64. */
 export function parseBase64(member: unknown): Uint8Array<ArrayBuffer> | undefined {
   return typeof member === "string" ? tryOrUndefined(() => decodeBase64(member)) : undefined;
 }

@@ -46,7 +46,7 @@ export function parseJson(text: string): unknown {
   const { rawJSON } = JSON as { rawJSON?(text: string): unknown };
   if (rawJSON === undefined || canRoundTripNumbers(text)) return plain;
   return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
-    // WORKAROUND(Deno 2.9.6): V8 15.0 can misread a name that has an escape. The member then has no source.
+    // WORKAROUND(Deno 2.9.6): V8 15.0 can misread a name that has an escape. The field then has no source.
     const source = typeof value === "number" ? context?.source : undefined;
     return source === undefined || source === String(value) ? value : rawJSON(source);
   });
@@ -195,17 +195,17 @@ const COLON = 58;
 const BACKSLASH = 92;
 
 /**
- * Visits each member with its value as it is written, without white space around it.
+ * Visits each field with its value as it is written, without white space around it.
  *
  * @param text the JSON of an object, which has been parsed
- * @param visit also gets the index after the member. It returns `true` to skip all further members
+ * @param visit also gets the index after the field. It returns `true` to skip all further fields
  */
 export function visitRawMembers(
   text: string,
   visit: (name: string, json: string, end: number) => boolean | void,
 ): void {
   let name = "";
-  /** Where the value of the current member begins; `undefined` before its colon. */
+  /** Where the value of the current field begins; `undefined` before its colon. */
   let start: number | undefined;
   let depth = 0;
   for (let index = 0; index < text.length; index++) {
@@ -228,17 +228,17 @@ export function visitRawMembers(
 }
 
 /**
- * Returns the value of a member as it is written.
+ * Returns the value of a field as it is written.
  *
  * @param text the JSON of an object, which has been parsed
- * @returns the text of the value, without white space around it; `undefined` if there is no such member
+ * @returns the text of the value, without white space around it; `undefined` if there is no such field
  */
 export function extractRawMember(text: string, name: string): string | undefined {
   let found: string | undefined;
   visitRawMembers(text, (other, json, end) => {
     if (other !== name) return false;
     found = json;
-    // As in JSON.parse, the last of several members with one name counts. A search is faster than a visit.
+    // As in JSON.parse, the last of several fields with one name counts. A search is faster than a visit.
     return !text.includes(name, end) && !text.includes("\\", end);
   });
   return found;

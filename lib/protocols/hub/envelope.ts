@@ -140,7 +140,7 @@ export function parseEnvelope(text: string): Envelope {
   const payload = isInterpretedByHub
     ? members.payload
     : keepJsonText(members.payload, () => extractRawMember(text, "payload"));
-  // Most envelopes have no further members, and spreading them all costs a tenth of the time.
+  // Most envelopes have no further fields, and spreading them all costs a tenth of the time.
   const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
   if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
   if (via !== undefined) envelope.via = via;
@@ -258,14 +258,14 @@ export function formatJsonEnvelope(topic: string, json: string, headers?: EventH
 /** The type of the envelope that a hub sends in place of an expired event. Its `id` is the topic of that event. */
 export const EXPIRY_NOTICE = "__expired";
 
-/** Formats the opening brace of an envelope, and its members `type` and `id`. */
+/** Formats the opening brace of an envelope, and its fields `type` and `id`. */
 function formatEnvelopeStart(topic: string): string {
   const { type, id } = topicToTypeAndId(topic);
   return `{"type":${JSON.stringify(type)},"id":${JSON.stringify(id)}`;
 }
 
 /**
- * Adds members to an envelope.
+ * Adds fields to an envelope.
  *
  * @param envelope a result of {@linkcode formatEnvelope}
  * @param members a JSON object
@@ -281,7 +281,7 @@ export const MAX_SEARCH_TERM_LENGTH = 100;
 
 /**
  * The `payload_base64` of an envelope. In the text that is searched, only the envelope's `headers` can follow it. If
- * the payload itself has a member `payload_base64` with `headers` after it, that matches, too.
+ * the payload itself has a field `payload_base64` with `headers` after it, that matches, too.
  */
 const BASE64_MEMBER_PATTERN = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
 
@@ -300,8 +300,8 @@ export function extractSearchableText(line: string): string {
   return line.slice(start, end < start ? -1 : end).replace(BASE64_MEMBER_PATTERN, "");
 }
 
-/** Returns the members of a JSON value; none, if it is not an object. */
+/** Returns the fields of a JSON value; none, if it is not an object. */
 export function toRecord(value: unknown): Readonly<Record<string, unknown>> {
-  // The members of any object have names.
+  // The fields of any object have names.
   return typeof value === "object" && value !== null ? value as Readonly<Record<string, unknown>> : {};
 }

@@ -42,7 +42,7 @@ export interface SubscribeRequest {
  * Reads the payload of a `__subscribe`, as docs/reference/subscription-protocol.md describes it.
  *
  * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
- * @throws {EnvelopeError} If a member is missing or wrong.
+ * @throws {EnvelopeError} If a field is missing or wrong.
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): SlicedTask<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isBasic);
@@ -78,7 +78,7 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false)
   };
 }
 
-/** Returns a member as the text of an option. A number in a string keeps its quotes, and so is refused. */
+/** Returns a field as the text of an option. A number in a string keeps its quotes, and so is refused. */
 function toOptionText(value: unknown): string | undefined {
   return typeof value === "string" && !/^\d+$/.test(value) ? value : JSON.stringify(value);
 }

@@ -23,7 +23,7 @@ const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
 /**
  * Parses the payload of a `__work`.
  *
- * @throws {EnvelopeError} If a member is missing or invalid.
+ * @throws {EnvelopeError} If a field is missing or invalid.
  * @throws {BusError} If the name of the group is invalid.
  */
 export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
@@ -51,7 +51,7 @@ export function parseGroup(payload: unknown): string {
 /**
  * Parses the payload of an action. It has a `capacity` if the client wants to change that.
  *
- * @throws {EnvelopeError} If a member is missing or invalid.
+ * @throws {EnvelopeError} If a field is missing or invalid.
  */
 export function parseAction(
   type: JobAction["type"],
@@ -63,7 +63,7 @@ export function parseAction(
   return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };
 }
 
-/** Reads the members of a payload as fields. A number or a boolean stands for its text. */
+/** Reads the fields of a payload as text fields. A number or a boolean stands for its text. */
 function toFields(payload: unknown): Fields {
   const refuse = (name: string, problem: string) => new EnvelopeError(`"${name}" ${problem}`);
   return {

@@ -196,7 +196,7 @@ export class Usage {
   async #checkSchedules({ later, capabilities }: RawBus, { topic, payload, options = {} }: BatchEvent): Promise<void> {
     const failure = `cannot schedule ${JSON.stringify(topic)}`;
     if (later === undefined || !capabilities.publishedBy) {
-      const remedy = "serve a directory, a database, or NATS";
+      const remedy = "serve a directory, a SQLite bus, or NATS";
       throw new RefusedEventError(`${failure}: this bus cannot list a client's schedules; ${remedy}`, {
         code: "unsupported",
       });

@@ -9,7 +9,7 @@ import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { NtfyError } from "./error.ts";
 import { parseBoolean } from "./parameters.ts";
 
-/** The kinds of actions, each with the member that it needs besides its label. */
+/** The kinds of actions, each with the field that it needs besides its label. */
 const REQUIRED_MEMBER_BY_KIND = new Map<string, "url" | "value" | undefined>([
   ["view", "url"],
   ["http", "url"],
@@ -28,7 +28,7 @@ export type Action =
   & { [_ in typeof TEXT_MEMBERS[number]]?: string }
   & { [_ in typeof MAP_MEMBERS[number]]?: Record<string, string> };
 
-/** A member of an action as the short form has it, such as `headers.Accept=text/plain`. The first three need no key. */
+/** A field of an action as the short form has it, such as `headers.Accept=text/plain`. The first three need no key. */
 type Field = readonly [key: string | undefined, value: string];
 
 /**
@@ -75,7 +75,7 @@ function parseJsonForm(text: string): Field[][] {
   return actions.map((action) => Object.entries(action ?? {}).flatMap(([key, value]) => memberToFields(key, value)));
 }
 
-/** Converts a member of an action in JSON. As ntfy does, it skips unknown members, such as `id`. */
+/** Converts a field of an action in JSON. As ntfy does, it skips unknown fields, such as `id`. */
 function memberToFields(key: string, value: unknown): Field[] {
   const name = key.toLowerCase();
   if (value === null) return [];

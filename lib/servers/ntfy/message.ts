@@ -26,7 +26,7 @@ export const REMOVAL_HEADER = "ntfy-event";
 /** The kinds of messages that remove a notification: one marks it as read, the other deletes it. */
 export type Removal = "message_clear" | "message_delete";
 
-/** A message, with the members that its JSON has. */
+/** A message, with the fields that its JSON has. */
 export interface Message {
   readonly id: string;
   readonly sequence_id?: string;

@@ -28,7 +28,7 @@ export interface NtfyEvent {
   readonly due?: string;
 }
 
-/** The parameters that a message in JSON can have as members. */
+/** The parameters that a message in JSON can have as fields. */
 const JSON_MEMBERS = [
   "title",
   "priority",
@@ -46,7 +46,7 @@ const JSON_MEMBERS = [
   "cache",
 ] as const satisfies readonly ParameterName[];
 
-/** Maximum number of members of a message in JSON. To read a hundred thousand would take 0.2 s. */
+/** Maximum number of fields of a message in JSON. To read a hundred thousand would take 0.2 s. */
 const MAX_MEMBERS = 1000;
 
 /** A name that a client has chosen, or the id of an event. Those ids begin with a digit and have other characters. */
@@ -111,7 +111,7 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
     const value = members.get(name) ?? "";
     // No event can have so many tags, and to join a million would take 0.3 s.
     if (Array.isArray(value) && value.length > MAX_HEADER_CHARACTERS) throw createTooLongError(name);
-    // Clients with fixed types send 0 and false for the members that they do not set.
+    // Clients with fixed types send 0 and false for the fields that they do not set.
     if (value === 0 || (value === false && name !== "cache")) continue;
     overrides[name] = name === "tags" && Array.isArray(value)
       ? value.map(stringifyValue).join(",")
@@ -221,14 +221,14 @@ function stringifyValue(value: unknown): string {
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
-/** Returns the members of a JSON object by their names in lower case, since ntfy ignores the case. */
+/** Returns the fields of a JSON object by their names in lower case, since ntfy ignores the case. */
 function parseMembers(text: string): ReadonlyMap<string, unknown> {
   const value = tryOrUndefined(() => parsePlainJson(text));
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new NtfyError("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
   }
   if (Object.keys(value).length > MAX_MEMBERS) {
-    throw new HttpError(413, `the JSON has more than ${MAX_MEMBERS} members; send only those of a message`);
+    throw new HttpError(413, `the JSON has more than ${MAX_MEMBERS} fields; send only those of a message`);
   }
   return new Map(Object.entries(value).map(([name, member]) => [name.toLowerCase(), member]));
 }

@@ -1,4 +1,4 @@
-/** The advice to prune a large directory, or to take a database. */
+/** The advice to prune a large directory, or to take a SQLite bus. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../lib/platform/files/writer.ts";

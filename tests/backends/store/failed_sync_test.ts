@@ -7,7 +7,7 @@ import { succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const STORES = {
-  "a database": { scheme: "sqlite", file: "bus", marker: "bus-run/failed" },
+  "a SQLite bus": { scheme: "sqlite", file: "bus", marker: "bus-run/failed" },
   "a directory's work/": { scheme: "dir", file: "bus/work/groups.db", marker: "bus/work/failed" },
 };
 

@@ -34,7 +34,7 @@ interface Store {
   prune(limits: PruneOptions): Promise<{ readonly events: number }>;
 }
 
-/** Registers a test for a directory and a database, and for `mem:` if it needs no stored events. */
+/** Registers a test for a directory and a SQLite bus, and for `mem:` if it needs no stored events. */
 function test(name: string, run: (store: Store) => Promise<void>, schemes = ["dir:", "sqlite:"]): void {
   for (const scheme of schemes) {
     Deno.test(`${scheme} ${name}`, async () => {

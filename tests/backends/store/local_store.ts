@@ -4,7 +4,7 @@ import type { Pruned, PruneOptions } from "../../../mod.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a database", SqliteBus, pruneDatabase]] as const;
+const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a SQLite bus", SqliteBus, pruneDatabase]] as const;
 
 /** Registers a test for each store, which gets a new bus that does not sync. */
 export function testOnLocalStores(

@@ -1,4 +1,4 @@
-/** What a limit of bytes counts on a directory and a database, and the order in which it removes events. */
+/** What a limit of bytes counts on a directory and a SQLite bus, and the order in which it removes events. */
 import assert from "node:assert/strict";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import type { PruneOptions } from "../../../mod.ts";
@@ -15,7 +15,7 @@ async function readTopics(bus: RawBus, from: RawSubscribeOptions["from"], onGap 
   return (await Array.fromAsync(bus.subscribe(">", { from, until: "now", onGap }), ({ topic }) => topic)).join("");
 }
 
-const STORES = [["a directory", "", pruneDirectory], ["a database", "sqlite:", pruneDatabase]] as const;
+const STORES = [["a directory", "", pruneDirectory], ["a SQLite bus", "sqlite:", pruneDatabase]] as const;
 
 for (const [store, scheme, pruneStore] of STORES) {
   const test = (name: string, run: (bus: RawBus, prune: typeof pruneStore, path: string) => Promise<void>) =>
@@ -89,7 +89,7 @@ for (const [store, scheme, pruneStore] of STORES) {
   });
 }
 
-Deno.test("a database stores no long key or producer beyond what its event counts", async () => {
+Deno.test("a SQLite bus stores no long key or producer beyond what its event counts", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   {

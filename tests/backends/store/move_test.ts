@@ -1,4 +1,4 @@
-/** A move from a directory or a database into a database keeps the answers of the bus, its positions and its jobs. */
+/** A move from a directory or a SQLite bus to SQLite keeps the answers of the bus, its positions and its jobs. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { DirectoryOrigin } from "../../../lib/backends/directory/move_origin.ts";
@@ -51,7 +51,7 @@ async function drain(bus: RawBus, group: string): Promise<string[]> {
   return texts;
 }
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   const toAddresses = ({ path }: { path: string }) => [`${scheme}${path}/old`, `sqlite:${path}/new.db`];
 
   Deno.test(`each question and each position of ${store} has the same answer after a move`, async () => {
@@ -273,7 +273,7 @@ Deno.test("a move publishes the event that the ledger of a killed publisher has 
   assert((await use(to, publish)).duplicate);
 });
 
-Deno.test("a database lists a moved event under the name of its file", async () => {
+Deno.test("a SQLite bus lists a moved event under the name of its file", async () => {
   using directory = temporaryDirectory();
   const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
   const name = "2026-05-08T12:34:56.5Z_a_b";

@@ -1,4 +1,4 @@
-/** Producers on a directory and a database: several publishers, stale retries, and failed writes. */
+/** Producers on a directory and a SQLite bus: several publishers, stale retries, and failed writes. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -10,7 +10,7 @@ function publish(bus: RawBus, id: string, sequence: number, oldest = 0) {
   return bus.publish("n", `${id}${sequence}`, { producer: { id, sequence, oldest } });
 }
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`${store} stores an event once when two buses get it at once, in opposite orders`, async () => {
     using directory = temporaryDirectory();
     await using one = await openRawBus(`${scheme}${directory.path}/bus`);

@@ -57,7 +57,7 @@ async function checkResumeCost(bus: RawBus, count: number, addEvents: (topics: s
   assert(afterFew > 0 && afterMany < 4 * afterFew, `a resume read ${afterFew} bytes, and then ${afterMany}`);
 }
 
-Deno.test(needsLinux("/proc", "a database: a resume does not read the events of other topics"), async () => {
+Deno.test(needsLinux("/proc", "a SQLite bus: a resume does not read the events of other topics"), async () => {
   using directory = temporaryDirectory();
   await using bus = new SqliteBus(`${directory.path}/bus.db`);
   await checkResumeCost(bus, 12_000, (topics) => bus.publishBatch(topics.map((topic) => ({ topic, payload: "news" }))));

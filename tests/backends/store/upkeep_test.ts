@@ -66,7 +66,7 @@ for (const scheme of ["dir", "sqlite"]) {
   });
 }
 
-Deno.test("a wrong member of retention or of the options of prune throws, and names the right one", async () => {
+Deno.test("a wrong field of retention or of the options of prune throws, and names the right one", async () => {
   using directory = temporaryDirectory();
   const mistakes: [options: object, message: RegExp][] = [
     [{ keeep: 5 }, /the option keeep is unknown; did you mean keep\?/],

@@ -17,7 +17,7 @@ import { BusError } from "../../../mod.ts";
 
 // A command keeps the C library, with which `lock_holders.ts` names a process after the permissions are dropped.
 Deno.test(
-  "a directory and a database are opened as buses, with their locations",
+  "a directory and a SQLite bus are opened as buses, with their locations",
   { sanitizeResources: false },
   async () => {
     for (

@@ -16,7 +16,7 @@ function formatted(template: string, shown = (bytes: Uint8Array) => bytes): stri
   return pieces.map((piece) => new TextDecoder().decode(piece)).join("");
 }
 
-Deno.test("a template contains the members of an event, and the payload without its last newline", () => {
+Deno.test("a template contains the fields of an event, and the payload without its last newline", () => {
   assert.equal(formatted("{id} {time} {topic}={payload}"), "7 2026-05-08T12:34:56.123456789Z color=red");
   assert.equal(formatted("{headers.content-type}/{headers.Content-Type}"), "text/plain/text/plain");
 });

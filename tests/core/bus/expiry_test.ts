@@ -17,7 +17,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 const ttlMs = 600_000;
 const STORES = [
   { name: "a directory", open: (path: string) => new DirectoryBus(path, { sync: false }), prune: pruneDirectory },
-  { name: "a database", open: (path: string) => new SqliteBus(path, { sync: false }), prune: pruneDatabase },
+  { name: "a SQLite bus", open: (path: string) => new SqliteBus(path, { sync: false }), prune: pruneDatabase },
 ];
 
 function readStored(bus: RawBus, from: RawSubscribeOptions["from"]) {

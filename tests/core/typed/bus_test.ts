@@ -15,7 +15,7 @@ function throughHub(connect: (url: string) => Bus | Promise<Bus>) {
     await connect(stack.use(await serveHub(store, { port: 0, dashboard: false })).url);
 }
 
-testTypedBus({ name: "a database", locate });
+testTypedBus({ name: "a SQLite bus", locate });
 testTypedBus({ name: "a hub's address", locate, connect: throughHub(openBus) });
 testTypedBus({ name: "a Spoke", locate, connect: throughHub((url) => new Spoke(url)) });
 

@@ -169,7 +169,7 @@ Deno.test("a new checkout downloads no package to publish, or to read a director
 });
 
 for (const form of ["by URL", "bundled"] as const) {
-  Deno.test(`a program in Deno uses a database ${form}, and exits by itself`, async () => {
+  Deno.test(`a program in Deno uses a SQLite bus ${form}, and exits by itself`, async () => {
     using directory = temporaryDirectory();
     await using server = new PackageServer();
     const { path } = directory;

@@ -45,7 +45,7 @@ Deno.test("the shop of the guide to programs prints what the page says", async (
   using project = temporaryDirectory();
   await installLibrary(project.path);
   for (const [name, runtime] of Object.entries(RUNTIMES)) {
-    await t.step(`in ${name}, on a database`, () => runShop(createProjectDirectory(project.path), runtime));
+    await t.step(`in ${name}, on a SQLite bus`, () => runShop(createProjectDirectory(project.path), runtime));
 
     await t.step(`in ${name}, at a hub`, async () => {
       const home = createProjectDirectory(project.path);

@@ -6,7 +6,7 @@ import { testBackend } from "@ollie/ollie/unstable/conformance";
 testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
 
 testBackend({
-  name: "a database",
+  name: "a SQLite bus",
   start: () =>
     Promise.resolve(() => {
       const path = `${mkdtempSync("bus-")}/bus.db`;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { extractRawMember } from "../../../lib/platform/encoding/json.ts";
 
-Deno.test("extractRawMember returns the text of a member unchanged", () => {
+Deno.test("extractRawMember returns the text of a field unchanged", () => {
   for (
     const [text, expected] of [
       ['{"a":1.0}', "1.0"],
@@ -16,7 +16,7 @@ Deno.test("extractRawMember returns the text of a member unchanged", () => {
   ) assert.equal(extractRawMember(text, "a"), expected, text);
 });
 
-Deno.test("property: the text of a member parses to its value, in any object", async () => {
+Deno.test("property: the text of a field parses to its value, in any object", async () => {
   await fc.assert(fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(3), (object, indent) => {
     const text = JSON.stringify(object, undefined, indent);
     for (const name of Object.keys(object)) {

@@ -103,7 +103,7 @@ Deno.test("property: an envelope keeps every JSON value, and the digits of every
   assert.equal(formatEnvelope(event("a", payload)), `{"type":"a","id":"","payload":${exact}}`);
 });
 
-Deno.test("a payload keeps its text without its white space, and takes no other member with it", () => {
+Deno.test("a payload keeps its text without its white space, and takes no other field with it", () => {
   const read = (members: string) => decodeEnvelopePayload(parseEnvelope(`{"type":"a",${members}}`));
   assert.equal(read('"payload": {"2": "\\u00e9 }",\n "1": [1.0]} ,"at":"x"'), '{"2":"\\u00e9 }","1":[1.0]}');
   assert.equal(read('"payload":[1],"x":{"payload":[2]},"p\\u0061yload":[3]'), "[3]");

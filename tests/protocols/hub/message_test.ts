@@ -7,7 +7,7 @@ import {
   readMembers,
 } from "../../../lib/protocols/hub/message.ts";
 
-Deno.test("a misspelled message or member does not compile", () => {
+Deno.test("a misspelled message or field does not compile", () => {
   // @ts-expect-error -- the type is misspelled
   formatHubMessage("__publishd", { receipts: [] });
   // @ts-expect-error -- a member is misspelled

@@ -8,7 +8,7 @@ import { EventStream } from "../hub/event_stream.ts";
 import { ManualSocket } from "../hub/manual_socket.ts";
 import { checkPausedName, PausingLimiter } from "./paused_name.ts";
 
-for (const [store, prefix] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, prefix] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`a name that sits out delays no other name on ${store}`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${prefix}${directory.path}/bus`);

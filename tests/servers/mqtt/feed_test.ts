@@ -24,7 +24,7 @@ async function openHub(resources: AsyncDisposableStack, bus: RawBus): Promise<Ra
 
 testFeeds("mem:", () => new MemoryBus());
 testFeeds("a directory", (resources) => new DirectoryBus(resources.use(temporaryDirectory()).path, { sync: false }));
-testFeeds("a database", openDatabase);
+testFeeds("a SQLite bus", openDatabase);
 testFeeds("a hub", async (resources) => openHub(resources, await openDatabase(resources)));
 testFeeds("a hub of mem:", (resources) => openHub(resources, new MemoryBus()));
 testFeeds("9P", async (resources) => {

@@ -4,7 +4,7 @@ import { sleep } from "../../../lib/platform/async/timers.ts";
 import { end, ollie, startListening, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-for (const [name, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [name, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`prune and a hub without limits remove the expired events of ${name}`, async () => {
     using directory = temporaryDirectory();
     const bus = `${scheme}${directory.path}/bus`;

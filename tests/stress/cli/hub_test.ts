@@ -96,7 +96,7 @@ Deno.test("a hub delivers each event once when the 9P server of its bus is kille
   assert.deepEqual(await peer.settled(), []);
 });
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`pub --lines stores each line once, in order, while a hub on ${store} is killed`, async () => {
     using directory = temporaryDirectory();
     const bus = `${scheme}${directory.path}/bus`;

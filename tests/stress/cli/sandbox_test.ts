@@ -227,7 +227,7 @@ Deno.test("a server loads only the interfaces that its command line names", asyn
   }
 });
 
-Deno.test("ollie pub loads neither a bus nor the global process for one event in a database", async () => {
+Deno.test("ollie pub loads neither a bus nor the global process for one event in a SQLite bus", async () => {
   using bundle = temporaryDirectory();
   cpSync(BUNDLE, bundle.path, { recursive: true });
   for (const path of globSync(`${bundle.path}/*.js`)) {

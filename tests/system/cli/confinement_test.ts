@@ -228,7 +228,7 @@ for (const args of ["sub -m -c 1 $bus", "link --cursor seen $bus ../shared/copy"
   });
 }
 
-Deno.test("a writer of a database cannot redirect its lock files into the directory of a cursor", async () => {
+Deno.test("a writer of a SQLite bus cannot redirect its lock files into the directory of a cursor", async () => {
   using machine = await createMachine();
   await machine.succeed("root", "mkdir state; ollie pub -d x sqlite:$bus/a.db a; rm -r $bus/a.db-run");
   await machine.run("root", `${RACE} TARGET=state/planted ollie sub -m -c 1 --cursor state/seen sqlite:$bus/a.db`);
@@ -262,7 +262,7 @@ for (const user of ["root", "member"] as const) {
   });
 }
 
-Deno.test("a writer of a database cannot redirect its lock files into the directory of a backup", async () => {
+Deno.test("a writer of a SQLite bus cannot redirect its lock files into the directory of a backup", async () => {
   using machine = await createMachine();
   await machine.succeed("root", "mkdir copies; ollie pub -d x sqlite:$bus/a.db a; rm -r $bus/a.db-run");
   await machine.succeed("root", `${RACE} TARGET=copies/planted ollie backup sqlite:$bus/a.db copies/a.db`);

@@ -21,7 +21,7 @@ function startPublisher(bus: string, name: string, options: string): Running {
 }
 
 for (
-  const [store, scheme, fence] of [["a directory", "", "old/moved-to"], ["a database", "sqlite:", "old-run/moved-to"]]
+  const [store, scheme, fence] of [["a directory", "", "old/moved-to"], ["a SQLite bus", "sqlite:", "old-run/moved-to"]]
 ) {
   Deno.test(`a move of ${store} loses and repeats no event in power cuts, beside publishers`, async () => {
     using disk = new CuttableDisk();
@@ -81,7 +81,7 @@ for (const user of ["root", "member"] as const) {
   });
 }
 
-Deno.test("a database that a private directory has moved to stays private in a public one", async () => {
+Deno.test("a SQLite bus that a private directory has moved to stays private in a public one", async () => {
   using machine = new Machine(0o777);
   const to = `${machine.path}/public/new.db`;
   await machine.succeed("root", `mkdir -m 755 ../public; chown ${USERS.owner.uid} ../public`);

@@ -6,7 +6,7 @@
 
   outputs = { self, nixpkgs }:
     let
-      # Nixpkgs 26.11 has no packages for Macs with an Intel processor.
+      # Nixpkgs 26.11 has no packages for Macs with an Intel CPU.
       archives = {
         x86_64-linux = { name = "ollie-x86_64-unknown-linux-gnu"; sha256 = "@ollie-x86_64-unknown-linux-gnu.tar.gz@"; };
         aarch64-linux = { name = "ollie-aarch64-unknown-linux-gnu"; sha256 = "@ollie-aarch64-unknown-linux-gnu.tar.gz@"; };

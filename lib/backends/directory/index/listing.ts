@@ -39,7 +39,7 @@ const SLOW_LISTING_MS = 1000;
 
 /** The advice for a large directory. */
 export const LARGE_DIRECTORY_REMEDY =
-  "remove old events, as with ollie prune --keep 10000, or take a database: ollie move DIR sqlite:FILE";
+  "remove old events, as with ollie prune --keep 10000, or take a SQLite bus: ollie move DIR sqlite:FILE";
 
 /**
  * Number of events in one transaction: while a large index is built, and otherwise. Each transaction writes a page for

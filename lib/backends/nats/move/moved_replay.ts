@@ -25,7 +25,7 @@ import type { Stream } from "../stream/stream.ts";
 import type { ArchivedRow, LogIndex } from "./archive.ts";
 import type { MovedLog } from "./moved_log.ts";
 
-/** Whether a text is a position or an id of a directory or a database. */
+/** Whether a text is a position or an id of a directory or a SQLite bus. */
 export function isMovedPosition(text: string): boolean {
   return isPosition(text) || DATABASE_ID_FORMAT.isId(text);
 }

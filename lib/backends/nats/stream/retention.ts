@@ -99,7 +99,7 @@ function checkRules(stream: Stream, rules: readonly Rule[]): void {
       );
     }
     if (rule.isPerTopic) {
-      throw createError(`${MISSING_FEATURES.perTopic.reason}; use older-than, or a directory or a database`);
+      throw createError(`${MISSING_FEATURES.perTopic.reason}; use older-than, or a directory or a SQLite bus`);
     }
     if (coversStream(stream, rule, rules) || stream.hasMinorVersion(10)) continue;
     throw createError(

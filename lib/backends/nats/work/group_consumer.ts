@@ -47,11 +47,11 @@ const DISCONNECTED_MESSAGE = "the connection has ended";
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
 const DESCRIPTION_PATTERN = /^Ollie's work group .*?on (\S+) for (\[.*\])$/;
 
-/** The member of a consumer's metadata with the number of the stream's last event when the filters were changed. */
+/** The field of a consumer's metadata with the number of the stream's last event when the filters were changed. */
 const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
 
 /**
- * The member of a consumer's metadata with the number of the last event before each filter, as JSON pairs. JetStream
+ * The field of a consumer's metadata with the number of the last event before each filter, as JSON pairs. JetStream
  * would apply a new subject from where it has last searched, which may be the last job of weeks ago.
  */
 const FILTER_STARTS = "ollie-filter-starts";

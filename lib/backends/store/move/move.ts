@@ -1,5 +1,5 @@
 /**
- * Moves a directory or a database into a new store, with all its state.
+ * Moves a directory or a SQLite bus into a new store, with all its state.
  *
  * 1. Read the old bus, and list the losses. Nothing has been written yet.
  * 2. Claim the new bus, which then refuses use.

@@ -1,5 +1,5 @@
 /**
- * The bus that a move reads: a directory or a database that no other process has open.
+ * The bus that a move reads: a directory or a SQLite bus that no other process has open.
  *
  * @module
  */
@@ -17,7 +17,7 @@ const PAGE = { rows: 4096, bytes: 4 * 1024 * 1024 } as const;
 export interface SourceStore extends AsyncDisposable {
   /** The events, and the tombstones. */
   readonly table: EventTable;
-  /** The work groups and the ledger. In a database, it is the connection of {@linkcode table}. */
+  /** The work groups and the ledger. In a SQLite bus, it is the connection of {@linkcode table}. */
   readonly sql: Sqlite;
   /**
    * Returns the event of a row; `undefined` if it is gone.

@@ -3,7 +3,7 @@
  * indexes, and an index can be removed. So the position has an offset in each table that was used lately.
  *
  * In a table that knows none of them, the group begins anew. It skips the events that it has made jobs of, since it
- * remembers these for as long as they are stored. A database changes the position and the events together, so there
+ * remembers these for as long as they are stored. A SQLite bus changes the position and the events together, so there
  * the position is always exact.
  *
  * The group has made no jobs of the events that it passed before a filter widened it. It skips these by their dates.

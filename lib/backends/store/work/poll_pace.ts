@@ -11,7 +11,7 @@ const POLL_INTERVAL_MS = { busy: 100, idle: 1000 } as const;
 /** Number of polls at the short interval after the last activity. */
 const BUSY_POLLS = 20;
 
-/** Lets one loop poll often while its groups are busy, and rarely otherwise, since each poll wakes the processor. */
+/** Lets one loop poll often while its groups are busy, and rarely otherwise, since each poll wakes the CPU. */
 export class PollPace {
   readonly #becameBusy = new Wakeup();
   #busyPolls = 0;

@@ -1,5 +1,5 @@
 /**
- * The checks of `ollie doctor` for a database. They repair nothing.
+ * The checks of `ollie doctor` for a SQLite bus. They repair nothing.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkSpace, checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
-/** Checks a database. To read all of its pages takes seconds for a million events. */
+/** Checks a SQLite bus. To read all of its pages takes seconds for a million events. */
 export async function checkDatabase(path: string, space: DiskSpace | undefined): Promise<Finding[]> {
   if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];

@@ -77,7 +77,7 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
 
 function parseAccess(text: string): HubAccess | undefined {
   const access: unknown = tryOrUndefined(() => JSON.parse(text));
-  // Only a hub answers with this member.
+  // Only a hub answers with this field.
   if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
   const members: Readonly<Record<string, unknown>> = { ...access };
   const getString = (name: string) => typeof members[name] === "string" ? members[name] : undefined;

@@ -66,8 +66,8 @@ const options = {
 export const command: Command = {
   name: "pub",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
-  description: `Read standard input to its end, and publish it as one event. On a directory or a database, exit status 0
-means that the event is on disk and survives a power cut.
+  description: `Read standard input to its end, and publish it as one event. On a directory or a SQLite bus, exit status
+0 means that the event is on disk and survives a power cut.
 
 ollie creates a missing directory if BUS looks like a path, such as /tmp/a or ./a. It uses the current directory as the
 default only if that is already a bus. The default TOPIC is event.
@@ -85,8 +85,8 @@ Running the same command again does not add a second schedule.
 
 With --json, each line is an event, such as {"topic": "color", "payload": "red"}. At an invalid line, ollie reports it
 and exits. The lines before it are published. The output of ollie events -f json is valid input, and keeps its topics,
-headers and payloads. A directory or a database also keeps the times, and skips events that it already has, even behind
-a hub or a 9P server.
+headers and payloads. A directory or a SQLite bus also keeps the times, and skips events that it already has, even
+behind a hub or a 9P server.
 
 If $TRACEPARENT (OpenTelemetry) is set, the event gets it as the header traceparent, unless --header sets that.`,
   options,
@@ -253,7 +253,7 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
   const sync = !values["no-sync"];
   const hasBackendFlags = Object.keys(backendFlags).length > 0;
 
-  // A directory, and one event in a database, need neither a whole bus nor the descriptions of the backends.
+  // A directory, and one event in a SQLite bus, need neither a whole bus nor the descriptions of the backends.
   if ((isPath(address) || /^dir:./s.test(address)) && !hasBackendFlags) {
     const path = address.replace(/^dir:/, "");
     checkDirectorySupport(path);

@@ -1,5 +1,6 @@
 /**
- * Tells a user at a terminal that a delayed event needs a running process. A directory or a database has none of its own.
+ * Tells a user at a terminal that a delayed event needs a running process. A directory or a SQLite bus has none of its
+ * own.
  *
  * @module
  */

@@ -27,10 +27,10 @@ const TTL_EXPECTED = 'a length of time such as "30s"';
 const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
 
 /**
- * Parses a line. Members that it does not know, such as the `id` on another bus, are ignored.
+ * Parses a line. Fields that it does not know, such as the `id` on another bus, are ignored.
  *
  * @returns the event; its topic has not been checked
- * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
+ * @throws {EventLineError} If the line is not JSON, or a field is missing or wrong.
  */
 export function parseEventLine(line: string): SeriesEvent {
   let parsed: unknown;
@@ -101,7 +101,7 @@ export function extractLineContent(
   return { payload: json, headers };
 }
 
-/** Parses a member that must be a text. */
+/** Parses a field that must be a text. */
 function parseMember<Value>(name: string, text: unknown, parse: (text: string) => Value | undefined, expected: string) {
   const value = typeof text === "string" ? parse(text) : undefined;
   if (value !== undefined) return value;

@@ -48,14 +48,14 @@ export const ERROR_CODE = v.pipe(
   v.metadata({ ref: "ErrorCode", description: "The kind of a failure. A message may change; a code does not." }),
 );
 
-/** The members that name an event. */
+/** The fields that name an event. */
 export const EVENT_HEAD = {
   id: describe(v.string(), "The opaque name of the event on its bus."),
   time: describe(TIME, "When the event was published: UTC, with nanoseconds.", "2026-12-01T08:00:00.000000000Z"),
   topic: describe(v.string(), "The topic of the event.", "order.new"),
 };
 
-/** The members of an event on a line. */
+/** The fields of an event on a line. */
 export const EVENT_MEMBERS = {
   ...EVENT_HEAD,
   payload: describeOptional(
@@ -65,7 +65,7 @@ export const EVENT_MEMBERS = {
     { n: 5 },
   ),
   payload_text: describeOptional(v.string(), "With `payload=text`: the payload, if it is UTF-8."),
-  payload_base64: describeOptional(v.string(), "The payload in base64, unless another member has each of its bytes."),
+  payload_base64: describeOptional(v.string(), "The payload in base64, unless another field has each of its bytes."),
   headers: describeOptional(v.record(v.string(), v.string()), "The headers of the event, with names in lower case."),
   original_time: describeOptional(TIME, "If the event is a copy, the time of its original."),
 };
@@ -152,7 +152,7 @@ export const FORMAT = createEnumParameter(["sse", "ndjson", "cloudevents"]);
 export const PAYLOAD_ENCODING = v.optional(
   describe(
     createEnumParameter(PAYLOAD_ENCODINGS),
-    "The member that has the payload in JSON: `payload` for `auto`, else `payload_text` or `payload_base64`. The " +
+    "The field that has the payload in JSON: `payload` for `auto`, else `payload_text` or `payload_base64`. The " +
       "last two never change a payload.",
   ),
   "auto",
@@ -287,7 +287,7 @@ export const BATCH_LINE = v.pipe(
     original_time: IGNORED,
     position: IGNORED,
   }),
-  v.metadata({ ref: "BatchLine", description: "An event to publish. It needs one of the members for a payload." }),
+  v.metadata({ ref: "BatchLine", description: "An event to publish. It needs one of the fields for a payload." }),
 );
 
 const LINE_ERROR = defineModel("LineError", "Reports a line of a batch that has failed.", {

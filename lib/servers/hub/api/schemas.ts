@@ -1,5 +1,5 @@
 /**
- * The building blocks of the API's schemas: parameters, which arrive as text, and the members of responses.
+ * The building blocks of the API's schemas: parameters, which arrive as text, and the fields of responses.
  *
  * @module
  */
@@ -11,7 +11,7 @@ export function describe<In, Out>(schema: v.GenericSchema<In, Out>, description:
   return v.pipe(schema, v.metadata(examples.length === 0 ? { description } : { description, examples }));
 }
 
-/** Like {@linkcode describe}, for a parameter or member that can be missing. */
+/** Like {@linkcode describe}, for a parameter or field that can be missing. */
 export function describeOptional<In, Out>(
   schema: v.GenericSchema<In, Out>,
   description: string,
@@ -25,7 +25,7 @@ export function defineModel<Entries extends v.ObjectEntries>(ref: string, descri
   return v.pipe(v.object(entries), v.metadata({ ref, description }));
 }
 
-/** A schema for each member of a type. A member that the document lacks is then a type error. */
+/** A schema for each field of a type. A field that the document lacks is then a type error. */
 export type Members<Type> = { readonly [Key in keyof Required<Type>]: v.GenericSchema<unknown, Type[Key]> };
 
 /** The type that a handler must send for a schema. */

@@ -87,7 +87,7 @@ export function createFrameList(list: readonly Frame[]): FrameList {
 }
 
 /**
- * The members that a client receives besides the event itself: none; its id, time and position; or also the buses
+ * The fields that a client receives besides the event itself: none; its id, time and position; or also the buses
  * that it has been on.
  */
 export type MetadataLevel = "none" | "position" | "via";
@@ -119,7 +119,7 @@ class EncodedEvent {
   /**
    * Returns the event's frame with the requested metadata.
    *
-   * @param metadataLevel which members to add
+   * @param metadataLevel which fields to add
    * @param position the position after the event, which depends on the subscription that has returned it
    * @param ref `ref` of the request, if a replay has returned the event
    */
@@ -146,7 +146,7 @@ class EncodedEvent {
 
   /**
    * Returns the frame of a string that looks like JSON; `undefined` for any other payload. A basic client receives
-   * the members that its peer sent, without the mark or the `payload_base64` that show how the string is stored.
+   * the fields that its peer sent, without the mark or the `payload_base64` that show how the string is stored.
    */
   #createStringFrame(): Frame | undefined {
     const { topic, payload, headers } = this.event;

@@ -29,7 +29,7 @@ export interface CloudEventParts {
   readonly headers: EventHeaders;
 }
 
-/** The members that are not attributes with a header `ce-NAME`. */
+/** The fields that are not attributes with a header `ce-NAME`. */
 const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
 
 /** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
@@ -58,7 +58,7 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   visitRawMembers(json.text, (name, text) => void texts.set(name, text));
   const headers: Record<string, string> = {};
   let characters = 0;
-  // Not `Object.entries`, since the list of a million members would take longer than to parse them.
+  // Not `Object.entries`, since the list of a million fields would take longer than to parse them.
   for (const name in members) {
     if (DATA_MEMBERS.includes(name)) continue;
     const value = members[name];
@@ -144,7 +144,7 @@ export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: Raw
   return encodeTerminalSafeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
 }
 
-/** Formats the data and its type as members that follow others. */
+/** Formats the data and its type as fields that follow others. */
 function formatDataMembers(payload: Uint8Array, declaredType: string | undefined): string {
   const formatTypeMember = (type: string | undefined) =>
     type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;

@@ -126,6 +126,6 @@ function requireDelayedEvents({ bus }: RequestContext): DelayedEvents {
   if (bus.later !== undefined) return bus.later;
   throw new HttpError(
     501,
-    "the bus of this hub cannot list delayed events; serve a directory, a database, or NATS",
+    "the bus of this hub cannot list delayed events; serve a directory, a SQLite bus, or NATS",
   );
 }

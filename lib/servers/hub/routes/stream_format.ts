@@ -72,7 +72,7 @@ const NEWLINE = utf8.encode("\n");
 
 /**
  * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
- * last member.
+ * last field.
  */
 const JSON_LINES: Omit<StreamFormat, "event"> = {
   contentType: "application/x-ndjson",

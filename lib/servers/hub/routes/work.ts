@@ -274,6 +274,6 @@ function requireGroups({ bus }: RequestContext): RawWorkGroups {
   if (bus.groups !== undefined) return bus.groups;
   throw new BusError(
     "unsupported",
-    "the bus of this hub has no work groups; serve a directory, a database, or NATS",
+    "the bus of this hub has no work groups; serve a directory, a SQLite bus, or NATS",
   );
 }

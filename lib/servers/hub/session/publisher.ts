@@ -46,7 +46,7 @@ export interface QueuedEvent extends BatchEvent {
   readonly options: RawPublishOptions;
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
-  /** The member of the envelope that chains the event to an earlier one. */
+  /** The field of the envelope that chains the event to an earlier one. */
   readonly follows?: number | null;
   /** The size of the event for the limits, in bytes. */
   readonly bytes: number;

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a database, each with a cursor, a
+# Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a SQLite bus, each with a cursor, a
 # key, schedules, and a job in each state. The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
 set -euo pipefail
 ollie=("$@")

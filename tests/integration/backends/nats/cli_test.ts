@@ -22,7 +22,7 @@ function testOnNats(name: string, options: NatsServerOptions, run: (server: Nats
   });
 }
 
-testOnNats("a subcommand that creates a missing database creates a missing stream, and says so once", {
+testOnNats("a subcommand that creates a missing SQLite bus creates a missing stream, and says so once", {
   jetStream: true,
 }, async (server) => {
   using directory = temporaryDirectory();
@@ -45,7 +45,7 @@ testOnNats("a subcommand that creates a missing database creates a missing strea
 });
 
 testOnNats(
-  "a subcommand that refuses a missing database refuses a missing stream",
+  "a subcommand that refuses a missing SQLite bus refuses a missing stream",
   { jetStream: true },
   async (server) => {
     const commands = ["events", "sub --last 1", "stat", "topics", "jobs", "later", "prune --keep 1", "doctor"];

@@ -104,7 +104,7 @@ Deno.test("each subcommand for jobs or delayed events names NATS and a directory
     await Promise.all(commands.map(async (args) => {
       const { code, stderr } = await ollie(args);
       assert.notEqual(code, 0, args.join(" "));
-      assert.match(stderr, /a directory.* a database/, `${args.join(" ")}: ${stderr}`);
+      assert.match(stderr, /a directory.* a SQLite bus/, `${args.join(" ")}: ${stderr}`);
     }));
   }
   assert.equal(await server.run("DBSIZE"), "0");

@@ -5,7 +5,7 @@ import { publishMany, temporaryDatabase } from "../../../backends/sqlite/databas
 import { until } from "../../../support/deadline.ts";
 import { end, ollie, Running, shell, startHubWith, startListening, succeed } from "../../../support/ollie.ts";
 
-Deno.test("the subcommands share a database behind a symbolic link, with nothing running in between", async () => {
+Deno.test("the subcommands share a SQLite bus behind a symbolic link, with nothing running in between", async () => {
   using database = temporaryDatabase();
   const { code, stdout, stderr } = await shell(
     `set -e; mkdir real; ln -s real link; ln -s link/bus.db alias; bus=sqlite:link/bus.db

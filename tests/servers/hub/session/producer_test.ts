@@ -14,11 +14,11 @@ async function publish(hub: LocalHub, members: object, token?: string): Promise<
   return (await client.hear()).payload;
 }
 
-for (const bus of ["a database", "another hub"]) {
+for (const bus of ["a SQLite bus", "another hub"]) {
   Deno.test(`a hub on ${bus} stores one event for each token, producer and sequence`, async () => {
     using directory = temporaryDirectory();
     const database = `sqlite:${directory.path}/bus`;
-    await using upstream = bus === "a database" ? undefined : await LocalHub.start(database);
+    await using upstream = bus === "a SQLite bus" ? undefined : await LocalHub.start(database);
     const tokens = await Tokens.parse("1 alice all\n2 bob all");
     await using hub = await LocalHub.start(upstream?.wsUrl ?? database, { tokens, anonymous: true });
     const ids = new Set<string>();
@@ -98,7 +98,7 @@ Deno.test("a hub schedules a delayed event once when its producer sends it again
   );
 });
 
-Deno.test("a hub ignores a member producer that a basic client has for its own use", async () => {
+Deno.test("a hub ignores a field producer that a basic client has for its own use", async () => {
   await using hub = await LocalHub.start();
   for (const producer of [null, "billing", { id: 5 }]) assert.equal((await publish(hub, { producer })).code, undefined);
 });

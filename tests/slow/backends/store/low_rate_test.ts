@@ -54,7 +54,7 @@ async function checkBatches({ bus, count }: FullBus, label: string): Promise<voi
   assert(removals <= 6 + (performance.now() - startedAt) / 60_000, `${removals} removals with ${label}`);
 }
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`retention on ${store} removes 100 slow events in batches under each kind of rule`, async () => {
     using directory = temporaryDirectory();
     await using stack = new AsyncDisposableStack();

@@ -14,7 +14,7 @@ const findFiles = async (text: string, cwd: string) => (await shell(`grep -rl ${
 const formatDue = (delayMs: number) => new Date(Date.now() + delayMs).toISOString();
 
 for (
-  const [store, scheme, database] of [["a directory", "", "bus/index/events.db"], ["a database", "sqlite:", "bus"]]
+  const [store, scheme, database] of [["a directory", "", "bus/index/events.db"], ["a SQLite bus", "sqlite:", "bus"]]
 ) {
   const test = (name: string, run: (bus: RawBus, address: string, directory: string) => Promise<void>) =>
     Deno.test(`${store}: ${name}`, async () => {

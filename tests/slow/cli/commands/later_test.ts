@@ -94,9 +94,9 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
     [["later", bus, "1"], 'unexpected argument "1"'],
     [
       ["later", "unix:/run/ollie"],
-      "it is not a directory, a database, a hub, or NATS; name one of these",
+      "it is not a directory, a SQLite bus, a hub, or NATS; name one of these",
     ],
-    [["tick", "unix:/run/ollie"], "it is not a directory or a database; name one of these"],
+    [["tick", "unix:/run/ollie"], "it is not a directory or a SQLite bus; name one of these"],
   ];
   for (const [args, message] of mistakes) {
     const { code, stderr } = await callOllie(args);

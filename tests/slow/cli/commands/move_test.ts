@@ -4,7 +4,7 @@ import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { end, OLLIE, ollie, Running, shell, startListening, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`ollie move names the hub, the worker and the subscriber that have ${store} open`, async () => {
     using directory = temporaryDirectory();
     const [from, to] = [`${scheme}${directory.path}/old`, `sqlite:${directory.path}/new.db`];
@@ -93,8 +93,8 @@ Deno.test("ollie move refuses stores that it cannot move, and creates nothing", 
   using directory = temporaryDirectory();
   const { path } = directory;
   const refusals = [
-    ["ws://127.0.0.1:1", "sqlite:new.db", 2, /not a directory or a database/],
-    ["./old", "./new", 2, /name a new database/],
+    ["ws://127.0.0.1:1", "sqlite:new.db", 2, /not a directory or a SQLite bus/],
+    ["./old", "./new", 2, /name a new SQLite bus/],
     ["./old", "sqlite:new.db", 1, /there is no such bus/],
     ["sqlite:old.db", "sqlite:new.db", 1, /there is no such bus/],
   ] as const;

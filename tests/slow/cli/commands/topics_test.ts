@@ -70,7 +70,7 @@ Deno.test("stat describes a directory and does not change it", async () => {
   assert(FIRST < pruned && pruned <= last, pruned);
 });
 
-Deno.test("stat prints a line for each member", async () => {
+Deno.test("stat prints a line for each field", async () => {
   using directory = temporaryDirectory();
   Deno.mkdirSync(`${directory.path}/events`);
   const { code, stdout } = await ollie(["stat", directory.path]);

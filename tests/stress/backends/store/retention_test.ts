@@ -6,7 +6,7 @@ import { until } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   Deno.test(`a client of a hub on ${store} receives a whole burst, of which retention keeps five`, async () => {
     using directory = temporaryDirectory();
     const address = `${scheme}${directory.path}/bus`;

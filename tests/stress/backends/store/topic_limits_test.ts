@@ -1,4 +1,4 @@
-/** Limits that apply to each topic by itself, on a directory and a database. */
+/** Limits that apply to each topic by itself, on a directory and a SQLite bus. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
@@ -18,7 +18,7 @@ function readTexts(bus: RawBus, filter = ">", options: RawSubscribeOptions = {})
 
 for (
   const [store, scheme, prune] of [["a directory", "", pruneDirectory], [
-    "a database",
+    "a SQLite bus",
     "sqlite:",
     pruneDatabase,
   ]] as const

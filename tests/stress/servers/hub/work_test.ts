@@ -115,7 +115,7 @@ Deno.test("a client that leaves while it subscribes to 10,000 filters leaves no 
   await hub.close();
 });
 
-Deno.test("a request for stored events is refused if a member has more than 1000 characters", async () => {
+Deno.test("a request for stored events is refused if a field has more than 1000 characters", async () => {
   await using bus = new MemoryBus();
   const hub = new Hub(bus);
   await hub.ready;

@@ -62,7 +62,7 @@ for (const type of ["exFAT", "NTFS"] as const) {
   });
 }
 
-Deno.test("a database on exFAT has events, keys, schedules, cursors and jobs", async () => {
+Deno.test("a SQLite bus on exFAT has events, keys, schedules, cursors and jobs", async () => {
   using disk = mountDisk("exFAT");
   const address = `sqlite:${disk.path}/bus.db`;
   await succeed("pub", "--key=k", "-d", "red", address, "color");

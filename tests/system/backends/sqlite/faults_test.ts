@@ -124,7 +124,7 @@ Deno.test("no acknowledged event is lost, stripped or repeated when all processe
   await checkLedger(database.path, ledger);
 });
 
-Deno.test("publishers that create a database at once lose nothing, and each keeps its order", async () => {
+Deno.test("publishers that create a SQLite bus at once lose nothing, and each keeps its order", async () => {
   using database = temporaryDatabase();
   const lines = Array.from({ length: 3000 }, (_, n) => `${n}\n`).join("");
   const ends = await Promise.all(
@@ -157,7 +157,7 @@ for (const bytes of [100, 100_000]) {
   });
 }
 
-Deno.test("a database on a network file system is refused, and stays as it is", async () => {
+Deno.test("a SQLite bus on a network file system is refused, and stays as it is", async () => {
   using database = temporaryDatabase();
   await succeed("pub", "-d", "1", database.address, "a");
   const before = Deno.readFileSync(database.path);
@@ -170,7 +170,7 @@ Deno.test("a database on a network file system is refused, and stays as it is", 
   assert.deepEqual(Deno.readFileSync(database.path), before);
 });
 
-Deno.test("root, the owner and a member of the group share a database, whoever creates it", async () => {
+Deno.test("root, the owner and a member of the group share a SQLite bus, whoever creates it", async () => {
   using machine = new Machine(0o775);
   const users = ["root", "owner", "member"] as const;
   for (const creator of users) {
@@ -185,7 +185,7 @@ Deno.test("root, the owner and a member of the group share a database, whoever c
   }
 });
 
-Deno.test("a user who may only read follows a database, and cannot publish", async () => {
+Deno.test("a user who may only read follows a SQLite bus, and cannot publish", async () => {
   using machine = new Machine(0o755);
   const bus = "sqlite:$bus/bus.db";
   await machine.succeed("owner", `ollie pub -d 1 ${bus} a; chmod o+rX $bus/bus.db*`);

@@ -9,7 +9,7 @@ import { CuttableDisk } from "../../../support/power_cut.ts";
 
 const ROUNDS = 4;
 
-for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   for (const fault of ["is killed", "loses power"]) {
     Deno.test(`${store} stores each event of a Spoke once when its hub ${fault}`, async () => {
       using disk = new CuttableDisk();

@@ -136,7 +136,7 @@ Deno.test("a hub does not show its clients the processes that prevent a migratio
   assert.match(await response.text(), /cannot be migrated.* has it open\n?$/);
 });
 
-Deno.test("a user who may only read a database reads it once its owner has migrated it", async () => {
+Deno.test("a user who may only read a SQLite bus reads it once its owner has migrated it", async () => {
   using machine = new Machine(0o755);
   const { address } = unpackSample(FIRST_FORMAT, "database", machine.bus);
   await shell(`chown -R ${USERS.owner.uid} ${machine.bus}; chmod -R a+rX ${machine.bus}`);

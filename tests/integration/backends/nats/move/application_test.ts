@@ -13,7 +13,7 @@ type Events = { "order.placed": [id: string, number: number] };
 
 const FILTER = "order.placed:*";
 
-Deno.test("an application moves from a directory to a database to a cluster, and loses or repeats nothing", async () => {
+Deno.test("an application moves from a directory to SQLite to a cluster, and loses or repeats nothing", async () => {
   using directory = temporaryDirectory();
   await using nodes = await NatsServer.startJetStreamCluster();
   const cluster = `nats://${nodes.map(({ port }) => `127.0.0.1:${port}`).join(",")}/shop`;

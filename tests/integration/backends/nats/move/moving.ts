@@ -1,4 +1,4 @@
-/** Moves a directory or a database to NATS, within the test's process. */
+/** Moves a directory or a SQLite bus to NATS, within the test's process. */
 import { DirectoryBus } from "../../../../../lib/backends/directory/directory_bus.ts";
 import { DirectoryOrigin } from "../../../../../lib/backends/directory/move_origin.ts";
 import { NatsTarget } from "../../../../../lib/backends/nats/move/target.ts";

@@ -1,4 +1,4 @@
-/** Deployments on a directory, a database and a hub, and what their workers log. */
+/** Deployments on a directory, a SQLite bus and a hub, and what their workers log. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../../../lib/servers/hub/mod.ts";
 import { openBus } from "../../../../../mod.ts";
@@ -9,9 +9,9 @@ import { testDeployments } from "./deployments.ts";
 /** Each function creates an empty bus, and returns its address. */
 const STORES: Record<string, (stack: AsyncDisposableStack) => string | Promise<string>> = {
   "a directory": (stack) => stack.use(temporaryDirectory()).path,
-  "a database": (stack) => `sqlite:${stack.use(temporaryDirectory()).path}/bus.db`,
+  "a SQLite bus": (stack) => `sqlite:${stack.use(temporaryDirectory()).path}/bus.db`,
   async "a hub"(stack) {
-    const bus = stack.use(await openBus(await STORES["a database"](stack), { log() {} }));
+    const bus = stack.use(await openBus(await STORES["a SQLite bus"](stack), { log() {} }));
     return stack.use(await serveHub(bus, { port: 0, dashboard: false })).url;
   },
 };

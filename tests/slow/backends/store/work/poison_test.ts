@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../../../../support/temporary.ts";
 
 const WORKER = fileURLToPath(new URL("poison_worker.ts", import.meta.url));
 
-for (const route of ["on a database", "through a hub"]) {
+for (const route of ["on a SQLite bus", "through a hub"]) {
   Deno.test(`${route}, only the job that kills its process ends as dead`, async () => {
     using directory = temporaryDirectory();
     const store = `sqlite:${directory.path}/bus.db`;

@@ -66,7 +66,7 @@ for (const order of ["none", "topic", "id"] as const) {
   });
 }
 
-testOnDatabase("a database remembers a forgotten job only ahead of its group, until its removal", async (bus, path) => {
+testOnDatabase("a SQLite bus records a forgotten job only ahead of its group, until its removal", async (bus, path) => {
   await Promise.all(Array.from({ length: 400 }, () => bus.publish("bulk", "")));
   await finishJobs(bus, 20, { history: 0 });
   assert.equal(countRows(path, "forgotten"), 0);
