@@ -25,7 +25,6 @@ import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeKey } from "../../../core/bus/publish/recurrence.ts";
 import type { HubContext } from "../context.ts";
-import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
 import { Throttle } from "./throttle.ts";
 
@@ -55,7 +54,6 @@ export interface QueuedEvent extends BatchEvent {
 /** Publishes the events of one client. Each passes the throttle and the queue, and goes to the bus in a batch. */
 export class ClientPublisher {
   readonly #session: ClientSession;
-  readonly #fanOut: FanOut;
   readonly #context: HubContext;
   readonly #throttle: Throttle<QueuedEvent>;
   /** The events that the rate allows, and that wait for their chain or for the bus. */
@@ -73,9 +71,8 @@ export class ClientPublisher {
   /** Whether the client has several producers, as a chained server has. Not all of them may send their events again. */
   #hasOtherProducers = false;
 
-  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
+  constructor(session: ClientSession, context: HubContext) {
     this.#session = session;
-    this.#fanOut = fanOut;
     this.#context = context;
     this.#throttle = new Throttle(session.visitor, (events) => {
       for (const event of events) this.#queue.push(event);
@@ -196,7 +193,7 @@ export class ClientPublisher {
     this.#isDraining = true;
     for (let first; (first = this.#queue.first) !== undefined;) {
       // Meanwhile, further events gather into the batch.
-      const wait = this.#chain.waitForPredecessor(first) ?? this.#waitForCapacity();
+      const wait = this.#chain.waitForPredecessor(first) ?? this.#context.backpressure.waitForCapacity();
       if (wait !== undefined) {
         await wait;
         continue;
@@ -209,10 +206,6 @@ export class ClientPublisher {
       if (this.#queue.size > 0) await (isTurnOver() ? waitForTurn() : undefined);
     }
     this.#isDraining = false;
-  }
-
-  #waitForCapacity(): Promise<void> | undefined {
-    return this.#fanOut.isCongested ? this.#fanOut.waitForCapacity() : undefined;
   }
 
   /** Takes the next events of one chain, the next unchained events, or one schedule. */
@@ -239,7 +232,7 @@ export class ClientPublisher {
       : this.#session.visitor.publish(batch, {
         isCharged: true,
         stopOnFailure: isChained,
-        send: (events, options) => this.#fanOut.publishBatch(events, bytes, options),
+        send: (events, options) => this.#context.backpressure.publishBatch(events, bytes, options),
       });
     const answered = results.then((settled) => {
       this.#inFlight.delete(answered);
