@@ -263,7 +263,7 @@ export class DirectoryFollower {
         await pauseAfterListing("unwatched", realTime.now() - startedAt, signal);
       } else {
         const pollAt = realTime.now() + POLL_INTERVAL_MS;
-        await this.#watcher.barrierNeeded.wait(POLL_INTERVAL_MS);
+        await this.#watcher.waitUntilBarrierNeeded(POLL_INTERVAL_MS);
         // If the wait has ended early, the needs that follow share this barrier.
         if (realTime.now() + BARRIER_DELAY_MS < pollAt) await sleep(BARRIER_DELAY_MS, signal);
       }
@@ -277,7 +277,7 @@ export class DirectoryFollower {
       const newFiles: AddedFile[] = [];
       for (const file of batch) {
         // If the index has the name, another process has added it, or the file was moved out.
-        if (file.stored === undefined && !unindexed.has(file.name)) watcher.removedNames.push(file.name);
+        if (file.stored === undefined && !unindexed.has(file.name)) watcher.suspectRemoval(file.name);
         else newFiles.push(file);
       }
       // A power cut must not erase a file that has a number.
@@ -304,7 +304,7 @@ export class DirectoryFollower {
     for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT; !signal.aborted;) {
       const rescanAt = realTime.now() + RESCAN_INTERVAL_MS;
       await pauseAfterListing("watched", listingMs, signal);
-      await watcher.dropSuspected.wait(Math.max(0, rescanAt - realTime.now()));
+      await watcher.waitUntilDropSuspected(Math.max(0, rescanAt - realTime.now()));
       if (signal.aborted) return;
       const { stamp } = readFreshness(this.#bus.path);
       if (missesRemovals ? isIndexFresh(index) : stamp !== "" && stamp === listedStamp) continue;
@@ -358,16 +358,14 @@ export class DirectoryFollower {
   /** Brings the index up to date from the watch, unless the watcher closes meanwhile. */
   async #confirmWatch(index: EventIndex, watcher: DirectoryWatcher, signal: AbortSignal): Promise<void> {
     await completeIndex(index, signal);
-    if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
+    if (isIndexFresh(index)) return void watcher.takeRemovedNames();
     // The barrier vouches only for the changes before it, so the state to record is read first.
     const { stamp, complete } = readFreshness(this.#bus.path);
-    if (stamp !== "" && stamp === watcher.confirmedStamp) return;
-    watcher.confirmedStamp = stamp;
-    const isCertain = await watcher.awaitBarrier();
-    if (!isCertain) watcher.confirmedStamp = "";
+    if (watcher.hasConfirmed(stamp)) return;
+    const isCertain = await watcher.awaitBarrier(stamp);
     await watcher.drain();
     if (watcher.signal.aborted) return;
-    const removedNames = watcher.removedNames.splice(0);
+    const removedNames = watcher.takeRemovedNames();
     for (let at = 0; at < removedNames.length; at += ROWS_PER_PAGE) {
       await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
       if (isTimeSliceOver()) await yieldToEventLoop();

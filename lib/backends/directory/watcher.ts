@@ -65,24 +65,21 @@ export interface AddedFile {
 
 /** Watches one directory until it is closed. */
 export class DirectoryWatcher {
-  /** The directory as it was when the watch began. */
-  readonly #directory: FileInfo;
-  /** The names of the files that may have been removed. The caller empties it. */
-  readonly removedNames: string[] = [];
   /** Whether the watch reports no removals, as in a directory that other users can write to. */
-  missesRemovals = false;
-  /** The stamp of the directory before the last barrier. The caller sets it, and a request for a barrier empties it. */
-  confirmedStamp = "";
-  /** Is notified when a linked file or another reader waits for a barrier, and when the watcher closes. */
-  readonly barrierNeeded = new Wakeup();
-  /** Is notified when watch events may have been dropped without notice, and when the watcher closes. */
-  readonly dropSuspected = new Wakeup();
+  readonly missesRemovals: boolean;
   /**
    * Resolves when the watcher is closed and Deno has released the watch. WORKAROUND(Deno 2.9.6): An earlier new watch
    * may receive nothing.
    */
   readonly released: Promise<unknown>;
+  /** The directory as it was when the watch began. */
+  readonly #directory: FileInfo;
   readonly #stop = new AbortController();
+  readonly #barrierNeeded = new Wakeup();
+  readonly #dropSuspected = new Wakeup();
+  readonly #removedNames: string[] = [];
+  /** The stamp of the directory before the last barrier; empty if that has failed, or another is requested. */
+  #confirmedStamp = "";
   /** The next batch, and the bytes of this process's events in it. */
   #batch: { readonly files: AddedFile[]; bytes: number } = { files: [], bytes: 0 };
   readonly #batchReady = new Wakeup();
@@ -117,11 +114,12 @@ export class DirectoryWatcher {
     const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
     this.#barrierPath = watchOfBoth && barrierPath;
     const watch = watchOfBoth ?? this.#watch([path]);
+    this.missesRemovals = watch.missesRemovals;
     const stopHeartbeat = startPoll(() => {
       this.#closeIfSuspended();
       this.#detectUnreportedChange(path);
     }, HEARTBEAT_INTERVAL_MS);
-    this.released = watch.then(stopHeartbeat);
+    this.released = watch.ended.then(stopHeartbeat);
   }
 
   /** Aborts when the watcher closes. */
@@ -147,6 +145,31 @@ export class DirectoryWatcher {
     this.#ownNames.set(event.id, realTime.dateNow());
     this.#batch.bytes += estimateQueuedBytes(event);
     this.#addFile({ name: event.id, stored, event: this.#batch.bytes <= MAX_OWN_EVENT_BYTES ? event : undefined });
+  }
+
+  /** Records that a file may have been removed. */
+  suspectRemoval(name: string): void {
+    this.#removedNames.push(name);
+  }
+
+  /** Returns the names of the files that may have been removed since the last call. */
+  takeRemovedNames(): string[] {
+    return this.#removedNames.splice(0);
+  }
+
+  /** Resolves when a linked file or another reader needs a barrier, the watcher closes, or the time is up. */
+  waitUntilBarrierNeeded(timeoutMs: number): Promise<void> {
+    return this.#barrierNeeded.wait(timeoutMs);
+  }
+
+  /** Resolves when watch events may have been dropped without notice, the watcher closes, or the time is up. */
+  waitUntilDropSuspected(timeoutMs: number): Promise<void> {
+    return this.#dropSuspected.wait(timeoutMs);
+  }
+
+  /** Whether the last barrier covers the directory with this stamp, and no reader has requested another. */
+  hasConfirmed(stamp: string): boolean {
+    return stamp !== "" && stamp === this.#confirmedStamp;
   }
 
   /** Yields all files that have arrived since the last batch, until the watcher closes. For one reader. */
@@ -177,12 +200,16 @@ export class DirectoryWatcher {
   /**
    * Resolves when the watch has reported all changes up to now, or the watcher closes. One call at a time.
    *
+   * @param stamp the stamp of the directory before this call; empty if it is unknown
    * @returns whether that is certain; without a marker file, a short wait replaces the barrier
    */
-  async awaitBarrier(): Promise<boolean> {
+  async awaitBarrier(stamp: string): Promise<boolean> {
+    // This comes first, so that a request which arrives during the wait gets a barrier of its own.
+    this.#confirmedStamp = stamp;
     const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
     using marker = createMarker(this.#barrierPath, barrier.name);
     await barrier.ended.wait(marker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
+    if (!barrier.hasPassed) this.#confirmedStamp = "";
     if (marker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
     for (const name of this.#unclosedNames) this.#addFile({ name });
@@ -194,8 +221,8 @@ export class DirectoryWatcher {
   close(): void {
     this.#stop.abort();
     this.#batchReady.notify();
-    this.barrierNeeded.notify();
-    this.dropSuspected.notify();
+    this.#barrierNeeded.notify();
+    this.#dropSuspected.notify();
     this.#barrier?.ended.notify();
     this.#onDrained?.();
   }
@@ -211,12 +238,12 @@ export class DirectoryWatcher {
     const changedAt = tryOrUndefined(() => Deno.statSync(path).mtime?.getTime()) ?? 0;
     if (changedAt <= this.#noticedAt) return;
     this.#noticedAt = realTime.dateNow();
-    this.dropSuspected.notify();
+    this.#dropSuspected.notify();
   }
 
   #detectLateEvent(name: string): void {
     const arrivedAt = this.#ownNames.get(name) ?? Date.parse(parseNameTime(name));
-    if (realTime.dateNow() - arrivedAt > OVERFLOW_SUSPECT_DELAY_MS) this.dropSuspected.notify();
+    if (realTime.dateNow() - arrivedAt > OVERFLOW_SUSPECT_DELAY_MS) this.#dropSuspected.notify();
   }
 
   #addFile(file: AddedFile): void {
@@ -225,15 +252,15 @@ export class DirectoryWatcher {
 
   #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
     if (flag === "rescan") return this.close();
-    if (++this.#watchEventCount % OVERFLOW_SUSPECT_EVENTS === 0) this.dropSuspected.notify();
+    if (++this.#watchEventCount % OVERFLOW_SUSPECT_EVENTS === 0) this.#dropSuspected.notify();
     for (const name of paths.map(copyBasename)) {
       if (name === this.#barrier?.name) {
         this.#barrier.hasPassed = true;
         this.#barrier.ended.notify();
       }
       if (kind === "create" && name.startsWith(REQUEST_PREFIX)) {
-        this.confirmedStamp = "";
-        this.barrierNeeded.notify();
+        this.#confirmedStamp = "";
+        this.#barrierNeeded.notify();
       }
       if (!isEventName(name)) continue;
       this.#noticedAt = realTime.dateNow();
@@ -244,19 +271,18 @@ export class DirectoryWatcher {
       if (kind === "remove") {
         // WORKAROUND(Deno 2.9.6): Deno reports the arrival of a file as a removal, too, if the file is gone by then.
         this.#ownNames.delete(name);
-        this.removedNames.push(name);
+        this.#removedNames.push(name);
       }
       if (kind === "create") {
         this.#unclosedNames.add(name);
-        this.barrierNeeded.notify();
+        this.#barrierNeeded.notify();
       } else if (kind !== "modify") this.#unclosedNames.delete(name);
     }
   }
 
-  /** Watches some directories, or throws at once. Resolves when the watch has ended, which closes the watcher. */
-  #watch(directories: readonly string[]): Promise<void> {
+  /** Watches some directories, or throws at once. The end of the watch closes the watcher. */
+  #watch(directories: readonly string[]): { readonly ended: Promise<void>; readonly missesRemovals: boolean } {
     const { watcher, paths } = watchDirectories(directories);
-    this.missesRemovals = paths[0] !== directories[0];
     // A watch may have closed itself.
     this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
     const read = async () => {
@@ -266,7 +292,7 @@ export class DirectoryWatcher {
         this.#handleWatchEvent(event);
       }
     };
-    return read().catch(() => {}).then(() => this.close());
+    return { ended: read().catch(() => {}).then(() => this.close()), missesRemovals: paths[0] !== directories[0] };
   }
 }
 

@@ -50,7 +50,7 @@ Deno.test("a watcher reports a removed file", async () => {
   await using scene = startWatcher(directory.path);
   watch.emit({ kind: "remove", paths: [`${directory.path}/${NAME}`] });
   await scene.settle();
-  assert.deepEqual(scene.watcher.removedNames, [NAME]);
+  assert.deepEqual(scene.watcher.takeRemovedNames(), [NAME]);
 });
 
 const ENDINGS: Record<string, (watch: ScriptedWatch, path: string) => void> = {
@@ -78,7 +78,7 @@ Deno.test("a watcher has reported all earlier files when its barrier has passed"
   await using scene = startWatcher(`${path}/events`, path);
   for (let count = 1; count <= 50; count++) {
     make(path, [nameAt(count)]);
-    await scene.watcher.awaitBarrier();
+    await scene.watcher.awaitBarrier("");
     await scene.watcher.drain();
     assert(scene.watcher.signal.aborted || new Set(scene.added).size === count, `file ${count} was not reported`);
   }
@@ -108,7 +108,7 @@ Deno.test(needsLinux("inotify", "each barrier passes in a directory of a group, 
   Deno.chmodSync(path, 0o2770);
   const watcher = new DirectoryWatcher(path, Deno.statSync(path), path);
   try {
-    for (let i = 0; i < 300; i++) assert(await watcher.awaitBarrier());
+    for (let i = 0; i < 300; i++) assert(await watcher.awaitBarrier(""));
     assert.deepEqual([...Deno.readDirSync(`${path}/barriers`)], []);
   } finally {
     watcher.close();

@@ -69,7 +69,7 @@ Deno.test("a watcher closes when its barrier is dropped", async () => {
   const { watchFs } = Deno;
   using _deaf = replace("watchFs", (_, options) => watchFs(other.path, options));
   const watcher = new DirectoryWatcher(path, Deno.statSync(path), path);
-  assert.equal(await watcher.awaitBarrier(), false);
+  assert.equal(await watcher.awaitBarrier(""), false);
   await within(watcher.released, "the end of the watch");
 });
 
