@@ -17,7 +17,7 @@ export class SubscriptionIndex<Subscriber> {
   readonly #maxCacheSize: number;
   #cacheSize = 0;
 
-  /** @param maxCacheSize maximum number of topics and subscribers in all cached results together */
+  /** @param maxCacheSize maximum number of topics and subscribers in the cache. The last result may exceed it. */
   constructor(maxCacheSize = 2000) {
     this.#maxCacheSize = maxCacheSize;
   }
@@ -64,9 +64,11 @@ export class SubscriptionIndex<Subscriber> {
     this.#exact.get(topic)?.forEach((subscriber) => subscribers.add(subscriber));
     const found = [...subscribers];
     // A topic without subscribers takes memory, too.
-    this.#cacheSize += found.length + 1;
-    if (this.#cacheSize > this.#maxCacheSize) this.#clearCache();
-    else this.#matchCache.set(topic, found);
+    const size = found.length + 1;
+    if (this.#cacheSize + size > this.#maxCacheSize) this.#clearCache();
+    // The next event often has the same topic, and a result that exceeds the limit is the slowest to compute.
+    this.#matchCache.set(topic, found);
+    this.#cacheSize += size;
     return found;
   }
 
@@ -94,9 +96,7 @@ export class SharedReaders<Reader> implements Iterable<Reader> {
   /** The filters of the events that the readers share. */
   readonly filters: readonly string[];
   readonly #readers = new Set<Reader>();
-  readonly #readersByFilter = new FilterTree<Reader>();
-  /** The readers of the last event. The next event often has the same topic. */
-  #lastMatch: { readonly topic: string; readonly readers: ReadonlySet<Reader> } | undefined;
+  readonly #readersByFilter = new SubscriptionIndex<Reader>();
 
   /** @param filters the filters of the events that the readers share `@default those of all events` */
   constructor(filters: readonly string[] = [">"]) {
@@ -122,21 +122,18 @@ export class SharedReaders<Reader> implements Iterable<Reader> {
   /** Adds a reader of the events that match some filters. */
   add(reader: Reader, filters: readonly string[]): void {
     this.#readers.add(reader);
-    this.#lastMatch = undefined;
     for (const filter of filters) this.#readersByFilter.add(filter, reader);
   }
 
   /** Removes a reader. Returns whether it was there. */
   delete(reader: Reader, filters: readonly string[]): boolean {
-    this.#lastMatch = undefined;
     for (const filter of filters) this.#readersByFilter.delete(filter, reader);
     return this.#readers.delete(reader);
   }
 
   /** Returns the readers of a topic. */
-  match(topic: string): ReadonlySet<Reader> {
-    if (this.#lastMatch?.topic !== topic) this.#lastMatch = { topic, readers: this.#readersByFilter.match(topic) };
-    return this.#lastMatch.readers;
+  match(topic: string): readonly Reader[] {
+    return this.#readersByFilter.match(topic);
   }
 
   /** Iterates over a copy, since a callback may remove a reader. */

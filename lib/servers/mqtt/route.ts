@@ -70,7 +70,7 @@ export class RouteIndex {
   /** The results of {@linkcode matchByFeed}, for as long as the index caches their routes. */
   readonly #groups = new WeakMap<readonly Route[], ReadonlyMap<RouteTarget, readonly Route[]>>();
 
-  /** @param maxCacheSize maximum number of topics and routes in all cached results together */
+  /** @param maxCacheSize maximum number of topics and routes in the cache. The last result may exceed it. */
   constructor(maxCacheSize: number) {
     this.#index = new SubscriptionIndex(maxCacheSize);
   }

@@ -13,10 +13,10 @@ Deno.test("an event reaches the readers whose filters match, each once", () => {
 Deno.test("a removed reader receives nothing, also if the topic was just matched", () => {
   const readers = new SharedReaders<string>([">"]);
   readers.add("one", ["a"]);
-  assert.equal(readers.match("a").size, 1);
+  assert.equal(readers.match("a").length, 1);
   assert(readers.delete("one", ["a"]));
   assert(!readers.delete("one", ["a"]));
-  assert.equal(readers.match("a").size, 0);
+  assert.equal(readers.match("a").length, 0);
   assert(readers.isEmpty);
 });
 
