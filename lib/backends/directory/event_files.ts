@@ -121,7 +121,7 @@ export class EventFiles {
     const path = `${this.#bus.path}/events/${name}`;
     const file = Deno.lstatSync(path);
     if (!file.isFile || file.size > MAX_PAYLOAD_BYTES) return undefined;
-    if (row.payload && row.stamp === fingerprintFile(file)) return row.payload;
+    if (row.payload && row.fileFingerprint === fingerprintFile(file)) return row.payload;
     const payload = readIfUnchanged(path, file, this.#isShared());
     if (payload !== undefined) this.#onRead?.(name, payload, file);
     return payload;

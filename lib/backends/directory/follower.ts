@@ -297,8 +297,8 @@ export class DirectoryFollower {
     }
   }
 
-  /** @param listedStamp the stamp of the directory before its last listing */
-  async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedStamp: string): Promise<void> {
+  /** @param listedVersion the version of the directory before its last listing */
+  async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedVersion: string): Promise<void> {
     const { signal, missesRemovals } = watcher;
     // The duration of the first listing says little: it may have built the index, or have found it fresh.
     for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT; !signal.aborted;) {
@@ -306,12 +306,12 @@ export class DirectoryFollower {
       await pauseAfterListing("watched", listingMs, signal);
       await watcher.waitUntilDropSuspected(Math.max(0, rescanAt - realTime.now()));
       if (signal.aborted) return;
-      const { stamp } = readFreshness(this.#bus.path);
-      if (missesRemovals ? isIndexFresh(index) : stamp !== "" && stamp === listedStamp) continue;
+      const { version } = readFreshness(this.#bus.path);
+      if (missesRemovals ? isIndexFresh(index) : version !== "" && version === listedVersion) continue;
       const startedAt = realTime.now();
       await rescanDirectory(index, { signal });
       listingMs = realTime.now() - startedAt;
-      listedStamp = stamp;
+      listedVersion = version;
       await this.#reportNewRows(index);
     }
   }
@@ -360,9 +360,9 @@ export class DirectoryFollower {
     await completeIndex(index, signal);
     if (isIndexFresh(index)) return void watcher.takeRemovedNames();
     // The barrier vouches only for the changes before it, so the state to record is read first.
-    const { stamp, complete } = readFreshness(this.#bus.path);
-    if (watcher.hasConfirmed(stamp)) return;
-    const isCertain = await watcher.awaitBarrier(stamp);
+    const { version, complete } = readFreshness(this.#bus.path);
+    if (watcher.hasConfirmed(version)) return;
+    const isCertain = await watcher.awaitBarrier(version);
     await watcher.drain();
     if (watcher.signal.aborted) return;
     const removedNames = watcher.takeRemovedNames();
@@ -370,7 +370,9 @@ export class DirectoryFollower {
       await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
-    const record = () => index.freshness = { stamp: watcher.missesRemovals ? index.freshness.stamp : stamp, complete };
+    const record = () => {
+      index.freshness = { version: watcher.missesRemovals ? index.freshness.version : version, complete };
+    };
     if (isCertain) await writeWhenUnlocked(index, record, signal);
   }
 
@@ -382,7 +384,7 @@ export class DirectoryFollower {
     const watcher = this.#watcher = this.#isLive && !this.#isOnNetwork
       ? tryOrUndefined(() => new DirectoryWatcher(`${this.#bus.path}/events`, directory, index.database.directory))
       : undefined;
-    const { stamp } = readFreshness(this.#bus.path);
+    const { version } = readFreshness(this.#bus.path);
     await refreshIndex(index, { ...this.#options, signal });
     if (watcher === undefined) return;
     const onError = (error: unknown) => {
@@ -392,7 +394,7 @@ export class DirectoryFollower {
     };
     this.#watcherLoops = Promise.all([
       this.#runIndexLoop(index, watcher).catch(onError),
-      this.#runRescanLoop(index, watcher, stamp).catch(onError),
+      this.#runRescanLoop(index, watcher, version).catch(onError),
     ]);
     await watcher.drain();
   }

@@ -78,8 +78,8 @@ export class DirectoryWatcher {
   readonly #barrierNeeded = new Wakeup();
   readonly #dropSuspected = new Wakeup();
   readonly #removedNames: string[] = [];
-  /** The stamp of the directory before the last barrier; empty if that has failed, or another is requested. */
-  #confirmedStamp = "";
+  /** The version of the directory before the last barrier; empty if that has failed, or another is requested. */
+  #confirmedVersion = "";
   /** The next batch, and the bytes of this process's events in it. */
   #batch: { readonly files: AddedFile[]; bytes: number } = { files: [], bytes: 0 };
   readonly #batchReady = new Wakeup();
@@ -167,9 +167,9 @@ export class DirectoryWatcher {
     return this.#dropSuspected.wait(timeoutMs);
   }
 
-  /** Whether the last barrier covers the directory with this stamp, and no reader has requested another. */
-  hasConfirmed(stamp: string): boolean {
-    return stamp !== "" && stamp === this.#confirmedStamp;
+  /** Whether the last barrier covers the directory in this version, and no reader has requested another. */
+  hasConfirmed(version: string): boolean {
+    return version !== "" && version === this.#confirmedVersion;
   }
 
   /** Yields all files that have arrived since the last batch, until the watcher closes. For one reader. */
@@ -200,16 +200,16 @@ export class DirectoryWatcher {
   /**
    * Resolves when the watch has reported all changes up to now, or the watcher closes. One call at a time.
    *
-   * @param stamp the stamp of the directory before this call; empty if it is unknown
+   * @param version the version of the directory before this call; empty if it is unknown
    * @returns whether that is certain; without a marker file, a short wait replaces the barrier
    */
-  async awaitBarrier(stamp: string): Promise<boolean> {
+  async awaitBarrier(version: string): Promise<boolean> {
     // This comes first, so that a request which arrives during the wait gets a barrier of its own.
-    this.#confirmedStamp = stamp;
+    this.#confirmedVersion = version;
     const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
     using marker = createMarker(this.#barrierPath, barrier.name);
     await barrier.ended.wait(marker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
-    if (!barrier.hasPassed) this.#confirmedStamp = "";
+    if (!barrier.hasPassed) this.#confirmedVersion = "";
     if (marker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
     for (const name of this.#unclosedNames) this.#addFile({ name });
@@ -259,7 +259,7 @@ export class DirectoryWatcher {
         this.#barrier.ended.notify();
       }
       if (kind === "create" && name.startsWith(REQUEST_PREFIX)) {
-        this.#confirmedStamp = "";
+        this.#confirmedVersion = "";
         this.#barrierNeeded.notify();
       }
       if (!isEventName(name)) continue;

@@ -160,12 +160,12 @@ export class Appender {
     this.#table.insert(rows);
   }
 
-  #addRow(event: NewEvent, key: string, time: string, stamp: number | null): void {
+  #addRow(event: NewEvent, key: string, time: string, arrivedAt: number | null): void {
     const { topic, payload, headers, via } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
     const { isRetained, priority, expires } = readHeaderColumns(DATABASE_ID_FORMAT, key, headers);
     const size = measureStoredEvent(event, metadata);
-    this.#rows.push({ seq, key, topic, bytes, size, isRetained, priority, expires, stamp, metadata, payload });
+    this.#rows.push({ seq, key, topic, bytes, size, isRetained, priority, expires, arrivedAt, metadata, payload });
     this.#events.push(new RawEvent({ id: key, time, topic, payload, headers, via }));
   }
 }

@@ -226,7 +226,7 @@ function convertRow({ table }: SourceStore, { row, event }: SourceRow, removalSe
     size: measureStoredEvent(event, metadata),
     ...readHeaderColumns(DATABASE_ID_FORMAT, id, headers),
     removed: 0,
-    stamp: isCopyId(id) ? table.readTimes(id).written ?? Date.now() : null,
+    arrivedAt: isCopyId(id) ? table.readTimes(id).written ?? Date.now() : null,
     metadata,
     payload,
   };

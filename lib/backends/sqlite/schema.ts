@@ -31,7 +31,7 @@ const EVENTS_VIEW = `CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/
 
 /** The tables. Times that are numbers are milliseconds since 1970. */
 export const DATABASE_SCHEMA: readonly string[] = [
-  // `stamp` must be the first table: `stamp.ts` finds it by its page.
+  // `stamp` must be the first table: `lineage.ts` finds its record by the page.
   "CREATE TABLE stamp (id INTEGER PRIMARY KEY, json TEXT NOT NULL) STRICT",
   ...LOG_SCHEMA,
   "CREATE INDEX by_key ON log (key)",
@@ -68,7 +68,7 @@ export class DatabaseTable extends EventTable {
   }
 
   readTimes(id: string): ReturnType<EventTable["readTimes"]> {
-    const time = isCopyId(id) ? this.find(id)?.stamp ?? undefined : parseEpochMs(DATABASE_ID_FORMAT.parseTime(id));
+    const time = isCopyId(id) ? this.find(id)?.arrivedAt ?? undefined : parseEpochMs(DATABASE_ID_FORMAT.parseTime(id));
     return { written: time, arrived: time };
   }
 

@@ -118,7 +118,7 @@ Deno.test("a new process does not count an event that was removed while another 
     const { id } = await bus.publish("color", "red");
     await bus.summary();
     Deno.removeSync(`${path}/events/${id}`);
-    // The index records no time stamp that is too recent to trust.
+    // The index records no timestamp that is too recent to trust.
     const earlier = new Date(Date.now() - 3000);
     Deno.utimeSync(`${path}/events`, earlier, earlier);
     await bus.summary();

@@ -58,8 +58,8 @@ const EXECUTE_BIT = 0o1;
 
 /** The state of `events/` for which an index is complete. */
 export interface Freshness {
-  /** A fingerprint of the directory's metadata; empty if it was too recent to trust. */
-  readonly stamp: string;
+  /** The version of the directory, made of its metadata; empty if that was too recent to trust. */
+  readonly version: string;
   /** Each event that arrived before this time is indexed, in milliseconds since 1970. */
   readonly complete: number;
 }
@@ -71,7 +71,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   readonly files: EventFiles;
   /** When to check the incomplete rows again, on the clock of `realTime.now()`. */
   nextCompletionAt = 0;
-  readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
+  readonly #pendingCacheRows: [fileFingerprint: number, payload: Uint8Array, key: string][] = [];
   /** The text of `DIR/pruned` whose names the last removal has checked. */
   #checkedPrunedText = "";
 
@@ -101,11 +101,13 @@ export class EventIndex extends EventTable<IndexDatabase> {
 
   get freshness(): Freshness {
     this.verify();
-    return this.database.get<Freshness>("SELECT stamp, complete FROM freshness") ?? { stamp: "", complete: 0 };
+    const stored = this.database.get<Freshness>("SELECT stamp AS version, complete FROM freshness");
+    return stored ?? { version: "", complete: 0 };
   }
 
-  set freshness({ stamp, complete }: Freshness) {
-    this.database.write(() => this.database.run("INSERT OR REPLACE INTO freshness VALUES (1, ?, ?)", stamp, complete));
+  set freshness({ version, complete }: Freshness) {
+    const sql = "INSERT OR REPLACE INTO freshness VALUES (1, ?, ?)";
+    this.database.write(() => this.database.run(sql, version, complete));
   }
 
   override isConsistent(): boolean {

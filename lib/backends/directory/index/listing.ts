@@ -71,13 +71,13 @@ export function readFreshness(busPath: string): Freshness {
   const mtimeMs = mtime?.getTime() ?? complete;
   const isTrusted =
     Math.abs(complete - mtimeMs) > (mtimeMs % 1000 === 0 ? MTIME_GRANULARITY_MS : FINE_MTIME_GRANULARITY_MS);
-  return { stamp: isTrusted ? `${ino} ${mtimeMs} ${ctime?.getTime()} ${size} ${mode}` : "", complete };
+  return { version: isTrusted ? `${ino} ${mtimeMs} ${ctime?.getTime()} ${size} ${mode}` : "", complete };
 }
 
 /** Whether the directory has not changed since an index was complete. */
 export function isIndexFresh(index: EventIndex): boolean {
-  const { stamp } = index.freshness;
-  return stamp !== "" && stamp === readFreshness(index.busPath).stamp;
+  const { version } = index.freshness;
+  return version !== "" && version === readFreshness(index.busPath).version;
 }
 
 /**
@@ -201,7 +201,7 @@ export async function rescanDirectory(
       if (isAlreadyDone()) return;
     }
     if (pass === 1) fileCount = listedCount;
-    hasChanged = initialFreshness.stamp === "" || initialFreshness.stamp !== readFreshness(index.busPath).stamp;
+    hasChanged = initialFreshness.version === "" || initialFreshness.version !== readFreshness(index.busPath).version;
     if (!hasChanged) break;
   }
 
@@ -230,7 +230,7 @@ export async function rescanDirectory(
     if (isTimeSliceOver()) await yieldOrAbort();
   }
   try {
-    if (!isIndexFresh(index)) index.freshness = isComplete ? initialFreshness : { ...initialFreshness, stamp: "" };
+    if (!isIndexFresh(index)) index.freshness = isComplete ? initialFreshness : { ...initialFreshness, version: "" };
   } catch (error) {
     // The record only saves the next listing.
     if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;

@@ -31,14 +31,14 @@ Deno.test("stored events come by name, but a new cursor gets them in the order i
   assert.deepEqual(await readStored(path, { cursor: `${path}/cursor` }), [C, D, A, B]);
 });
 
-Deno.test("a reader lists a directory whose time stamp is too recent to show a change", async () => {
+Deno.test("a reader lists a directory whose timestamp is too recent to show a change", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, [A]);
   // All of this test happens within one tick of the file system's clock.
   const { lstatSync } = Deno;
   const events = lstatSync(`${path}/events`);
-  using _stamp = replace("lstatSync", (file) => file === `${path}/events` ? events : lstatSync(file));
+  using _lstat = replace("lstatSync", (file) => file === `${path}/events` ? events : lstatSync(file));
   using _clock = replaceMethod(realTime, "dateNow", () => Number(events.mtime));
   assert.deepEqual(await readStored(path, { from: "start" }), [A]);
   make(path, [B]);
@@ -53,7 +53,7 @@ Deno.test("a process that follows the directory spares other readers their listi
   await using _following = await awaitReady(bus.subscribe("n"));
   using _listing = blockListings();
   moveEvent(path, B);
-  // The time stamp is then old enough to be trusted.
+  // The timestamp is then old enough to be trusted.
   Deno.utimeSync(`${path}/events`, 1, 1);
   await within(bus.summary(), "the update");
   assert.deepEqual(await within(readStored(path, { from: "start" }), "the events"), [A, B]);

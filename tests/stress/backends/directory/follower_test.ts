@@ -23,7 +23,7 @@ async function startFollower(path: string, index: EventIndex) {
   return { follower, [Symbol.asyncDispose]: () => follower.close() };
 }
 
-/** Makes the last change of `events/` old enough for its stamp to be trusted. */
+/** Makes the last change of `events/` old enough for its version to be trusted. */
 function backdate(path: string): void {
   Deno.utimeSync(`${path}/events`, 1, 1);
 }
@@ -157,7 +157,7 @@ for (const [state, factor] of [["watched", 30], ["unwatched", 2]] as const) {
     const index = createMemoryIndex(new PinnedPath(path));
     await using _scene = await startFollower(path, index);
     using timed = timeListings(60);
-    // Each listing sees a new stamp, and reads the directory once, since it finds no new file.
+    // Each listing sees a new version of the directory, and reads the directory once, since it finds no new file.
     for (let time = Date.now() / 1000 + 60; timed.listings.length < 2; time++) {
       Deno.utimeSync(`${path}/events`, time, time);
       await sleep(20);

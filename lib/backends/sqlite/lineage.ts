@@ -2,9 +2,9 @@
  * Detects a database file that does not belong to its write-ahead log (WAL), such as a backup that was moved or copied
  * over it. SQLite would apply the WAL to any file, and corrupt it.
  *
- * The first commit of a WAL writes a stamp, which names the stamp before it, and so do some later ones. So the WAL names
- * each stamp that its own file can have, wherever a checkpoint has got to. SQLite shows only the two files combined, so
- * this module reads them itself.
+ * The first commit of a WAL writes a lineage record, which names the record before it, and so do some later commits. So
+ * the WAL names each record that its own file can have, wherever a checkpoint has got to. SQLite shows only the two
+ * files combined, so this module reads them itself.
  *
  * @see https://sqlite.org/fileformat.html, sections 1.3 and 4.1
  * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
@@ -19,8 +19,8 @@ import { type Frame, readAt, readFrames, readUint32, WAL_HEADER } from "../../pl
 import { PAGE_BYTES } from "./schema.ts";
 
 /** The page of the first table. Its only row is at the end of the page. */
-const STAMP_PAGE = 3;
-const MAX_STAMP_BYTES = 256;
+const RECORD_PAGE = 3;
+const MAX_RECORD_BYTES = 256;
 
 const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
 
@@ -30,16 +30,16 @@ export interface Inodes {
   readonly wal: string;
 }
 
-interface Stamp extends Inodes {
-  /** The number of the stamp, a dash, and a random text. */
+interface LineageRecord extends Inodes {
+  /** The number of the record, a dash, and a random text. */
   readonly id: string;
   readonly parent: string;
-  /** The schema cookie. A backup by SQLite has the stamp of its source, but another cookie. */
+  /** The schema cookie. A backup by SQLite has the record of its source, but another cookie. */
   readonly schemaCookie: number;
 }
 
 /** The state of the file without its WAL. */
-interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
+interface FileState extends Pick<LineageRecord, "id" | "schemaCookie"> {
   readonly usesWal: boolean;
 }
 
@@ -50,12 +50,12 @@ export function identifyFiles(path: string): Inodes {
   return { file, wal: `${wal} ${computeHashPair(path)[0]}` };
 }
 
-/** Stamps the current transaction. */
-export function writeStamp(sql: Sqlite, inodes: Inodes): void {
+/** Writes the next lineage record in the current transaction. */
+export function writeLineage(sql: Sqlite, inodes: Inodes): void {
   const parent = sql.get<{ id: string }>("SELECT json ->> 'id' AS id FROM stamp")?.id ?? "0";
   const id = `${parseInt(parent) + 1}-${crypto.randomUUID().slice(0, 8)}`;
-  const stamp: Stamp = { id, parent, schemaCookie: sql.readPragma("schema_version"), ...inodes };
-  sql.run("INSERT OR REPLACE INTO stamp VALUES (1, ?)", JSON.stringify(stamp));
+  const record: LineageRecord = { id, parent, schemaCookie: sql.readPragma("schema_version"), ...inodes };
+  sql.run("INSERT OR REPLACE INTO stamp VALUES (1, ?)", JSON.stringify(record));
 }
 
 /**
@@ -68,7 +68,7 @@ const descriptors = new Map<string, OpenFile>();
 export function verifyIfUnused(path: string): boolean {
   if (system.lstatSync(`${path}-wal`).size === 0) return true;
   return runIfUnused(path, () => {
-    const checker = new StampChecker(path);
+    const checker = new LineageChecker(path);
     try {
       return checker.verify();
     } finally {
@@ -78,7 +78,7 @@ export function verifyIfUnused(path: string): boolean {
 }
 
 /** Compares one file with its WAL, for as long as a connection is open. */
-export class StampChecker {
+export class LineageChecker {
   readonly #path: string;
   readonly #inodes: Inodes;
   readonly #descriptorKey: string;
@@ -128,11 +128,11 @@ export class StampChecker {
       if (!state.usesWal) return false;
       pages.add(pageNumber);
       if (pageNumber === 1) cookies.add(readUint32(page, FILE_HEADER.schemaCookie));
-      const stamp = pageNumber === STAMP_PAGE ? parseStamp(page) : undefined;
-      if (stamp !== undefined) {
-        if (stamp.wal === this.#inodes.wal && stamp.file !== this.#inodes.file) return false;
-        ids.add(stamp.parent).add(stamp.id);
-        cookies.add(stamp.schemaCookie);
+      const record = pageNumber === RECORD_PAGE ? parseRecord(page) : undefined;
+      if (record !== undefined) {
+        if (record.wal === this.#inodes.wal && record.file !== this.#inodes.file) return false;
+        ids.add(record.parent).add(record.id);
+        cookies.add(record.schemaCookie);
       }
       if (ids.has(state.id) && (beginsWithForeignCommit || cookies.has(state.schemaCookie))) return true;
       if (pageCount === 0) continue;
@@ -149,7 +149,7 @@ export class StampChecker {
     descriptors.set(this.#descriptorKey, file);
     const header = readAt(file, 0, FILE_HEADER.bytes);
     return {
-      id: parseStamp(readAt(file, STAMP_PAGE * PAGE_BYTES - MAX_STAMP_BYTES, MAX_STAMP_BYTES))?.id ?? "0",
+      id: parseRecord(readAt(file, RECORD_PAGE * PAGE_BYTES - MAX_RECORD_BYTES, MAX_RECORD_BYTES))?.id ?? "0",
       schemaCookie: readUint32(header, FILE_HEADER.schemaCookie),
       usesWal: header[FILE_HEADER.writeVersion] === 2,
     };
@@ -177,7 +177,7 @@ function isSameState(state: FileState, other: FileState | undefined): boolean {
 
 const decoder = new TextDecoder();
 
-function parseStamp(page: Uint8Array): Stamp | undefined {
+function parseRecord(page: Uint8Array): LineageRecord | undefined {
   const start = page.lastIndexOf("{".charCodeAt(0));
   return start === -1 ? undefined : tryOrUndefined(() => JSON.parse(decoder.decode(page.subarray(start))));
 }
