@@ -42,7 +42,7 @@ export async function openRawBus(address: string, options: RawBusOptions = {}): 
   if (options.retention !== undefined) {
     (await import("./store/retention/rules.ts")).checkRetention(options.retention);
     if (backend.isClient) {
-      const reason = "its server owns the events; set the limits there, as with ollie hub --retention";
+      const reason = "only its server can remove events; set the limits there, as with ollie hub --retention";
       guardCallbacks(options).log(`${redactSecrets(address)} ignores the option retention: ${reason}`);
     }
   }

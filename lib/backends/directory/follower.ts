@@ -194,7 +194,7 @@ export class DirectoryFollower {
       } catch (error) {
         if (!(error instanceof BusError && isSyncFailure(error))) throw error;
         if (!this.#hasWarnedOfSync) {
-          warn({ message: `the readers of ${this.#bus.name} wait: ${errorReason(error.cause)}` });
+          warn({ message: `delivery from ${this.#bus.name} is paused: ${errorReason(error.cause)}` });
         }
         this.#hasWarnedOfSync = true;
       }
@@ -235,7 +235,7 @@ export class DirectoryFollower {
     else if (stallReason === undefined && !(error instanceof Deno.errors.NotFound)) throw this.#toBusError(error);
     this.#watcher?.close();
     if (stallReason !== undefined && stallReason !== this.stallReason) {
-      warn({ message: `new events in ${this.#bus.name} wait: ${stallReason}` });
+      warn({ message: `delivery of new events in ${this.#bus.name} is paused: ${stallReason}` });
     }
     if (stallReason !== undefined) this.stalls++;
     this.stallReason = stallReason;

@@ -36,7 +36,7 @@ export const MTIME_GRANULARITY_MS = 2000;
 
 /** The reason and the remedy if {@linkcode refusesColons} is true. */
 export const NO_COLONS_REASON =
-  "its file system allows no colons in file names, and the name of each event has some; " +
+  "its file system allows no colons in file names, and every event's file name contains colons; " +
   'use a SQLite bus there, with an address such as "sqlite:bus.db"';
 
 /** Maximum size of {@linkcode checkedDirectories}. */
@@ -86,7 +86,7 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
     createCheckedDirectories(busPath);
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
-    throw new Error(`${path} is not a directory, or is behind a link without a target`);
+    throw new Error(`${path} is not a directory, or its path contains a broken symbolic link`);
   }
   // A delayed event would otherwise be accepted, and fail only when it is due.
   if (subdirectory === "work" && refusesColons(busPath)) throw new Error(NO_COLONS_REASON);

@@ -32,7 +32,8 @@ const POLL_INTERVAL_MS = 50;
 const MAX_BYTES = { via: MAX_HOPS * 33 + 1, headers: 8 * MAX_HEADER_CHARACTERS };
 
 /** The remedy for an event whose sidecar file is missing or damaged. */
-export const INCOMPLETE_EVENT_REMEDY = "restore that file, or rename the event so that its time ends in +00:00";
+export const INCOMPLETE_EVENT_REMEDY =
+  "restore that file, or rename the event so that its time ends in +00:00, which marks an event without such a file";
 
 /** The content of an event's sidecar files. */
 export interface Sidecars extends Pick<EventParts, "headers" | "via"> {

@@ -132,7 +132,7 @@ export function explainUpgradeStatus(status: number, token: string | undefined):
   if (status === 503) return "the hub accepts no more connections; retry later (503)";
   if (status === 502 || status === 504) return `the proxy there gets no answer from the hub; start the hub (${status})`;
   if (status >= 300 && status < 400) {
-    return `the server there names another address (status ${status}); the path of a hub ends with a /`;
+    return `the server there redirects to another address (status ${status}); check that the hub's path ends with a /`;
   }
   return `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
 }

@@ -162,8 +162,8 @@ export class HubWorker implements ClientObserver {
   #markJobsLost(): void {
     const reason = new BusError(
       "conflict",
-      `cannot answer a job of the group ${this.group}: its connection to ${this.#client.name} has closed, ` +
-        "and the hub has given the job back",
+      `cannot answer a job of the group ${this.group}: the worker's connection to ${this.#client.name} has closed, ` +
+        "and the hub has returned the job to the group",
     );
     for (const job of [...this.#activeJobs.values(), ...this.#settlingJobs]) this.#markJobLost(job, reason);
   }

@@ -40,7 +40,7 @@ const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
  * @param remedy a remedy that the error suggests besides using another server
  */
 function formatMissingExtension(extension: string, remedy?: string): string {
-  return `the server has not agreed to Ollie's extensions, so it has no ${extension}; ` +
+  return `the server has not accepted Ollie's protocol extensions, so it does not support ${extension}; ` +
     `${remedy === undefined ? "" : `${remedy}, or `}use ollie hub`;
 }
 

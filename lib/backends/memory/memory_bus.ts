@@ -265,8 +265,8 @@ export class MemoryBus extends AbstractBus {
     if (options.from === "start") {
       throw new BusError(
         "unsupported",
-        `cannot begin the group ${group} with stored events: a mem: bus keeps none; ` +
-          "begin from now, or use a directory or a SQLite bus",
+        `cannot create the group ${group} with from: "start": a mem: bus stores no events; ` +
+          "leave that option out, or use a directory or a SQLite bus",
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });

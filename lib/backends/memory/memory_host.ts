@@ -250,7 +250,8 @@ class GroupEvents implements BudgetedQueue {
     for (const id of this.#byId.keys()) this.delete(id);
     this.#deleteJobs();
     this.#unreportedLoss = new SlowConsumerError(
-      `this work group has lost its ${size} jobs: too many events wait in memory; work faster, or use a bus that stores events`,
+      `this work group has lost its ${size} jobs: the bus dropped them at its memory limit for queued events; ` +
+        "add workers, or use a bus that stores events",
     );
     this.#reportLoss();
   }

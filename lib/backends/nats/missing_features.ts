@@ -31,7 +31,7 @@ export const MISSING_FEATURES = {
   limit: {
     name: "concurrency limits",
     usage: "work --limit",
-    reason: "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
+    reason: "JetStream's max_ack_pending also counts retrying and dead jobs, so they could use up the limit",
   },
   limitPerId: {
     name: "concurrency limits per id",
@@ -48,12 +48,12 @@ export const MISSING_FEATURES = {
     reason: "JetStream redelivers the jobs of a lost worker together, so all of them may end as dead",
   },
   newFilters: {
-    name: "a new filter that misses no event",
-    reason: "it begins when its worker joins, not when the last one left; deploy the worker first",
+    name: "changing filters without missing events",
+    reason: "a new filter applies only from when its worker joins; start that worker first",
   },
   droppedFilters: {
     name: "keeping a filter that has no worker",
-    reason: "its jobs hold up the others; remove it with ollie jobs remove-filter",
+    reason: "the filter's jobs hold up all other jobs; remove it with ollie jobs remove-filter",
   },
   announce: { name: "announcements", usage: "work --announce", reason: "NATS does not publish the end of a job" },
   history: {
@@ -76,7 +76,7 @@ export const MISSING_FEATURES = {
     usage: "pub --cron",
     reason: "NATS cannot express L, W and #, or both a DAY and a WEEKDAY",
   },
-  reservedHeaders: { name: "some names of headers", reason: "nats- and ollie- begin reserved names" },
+  reservedHeaders: { name: "some names of headers", reason: "names that begin with nats- or ollie- are reserved" },
   keepLatest: {
     name: "keeping the latest event of each topic",
     usage: "prune --keep-latest",
@@ -85,6 +85,6 @@ export const MISSING_FEATURES = {
   perTopic: {
     name: "limits per topic",
     usage: "prune --keep-per-topic",
-    reason: "NATS reports no gaps for a limit per topic",
+    reason: "with a limit per topic, subscribers on NATS would miss events without a gap error",
   },
 } as const satisfies Record<string, MissingFeature>;

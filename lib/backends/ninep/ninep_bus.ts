@@ -139,7 +139,8 @@ export class NinepBus extends AbstractBus {
     ) {
       throw new BusError(
         "overloaded",
-        `cannot publish to ${this.#address}: the server is away and ${this.#queuedBytes} bytes wait for it; publish later`,
+        `cannot publish to ${this.#address}: the server is unreachable, and ${this.#queuedBytes} bytes are ` +
+          "already queued for it; publish later",
       );
     }
     this.#queuedBytes += line.length;

@@ -197,7 +197,7 @@ export class NinepSubscription extends RemoteSubscription {
   #receive(data: Uint8Array, buffer: LineBuffer): void {
     const { address, options: { from, until } } = this.#options;
     if (data.length === 0) {
-      if (until === undefined || buffer.bytes > 0) throw new BusError("unavailable", `${address} has no more events`);
+      if (until === undefined || buffer.bytes > 0) throw new BusError("unavailable", `${address} ended the stream`);
       this.#file = undefined;
       return this.enqueueEnd();
     }

@@ -109,7 +109,7 @@ export function parseRedisAddress(address: string): RedisAddress {
   if (scheme === "") throwInvalid("it does not begin with a scheme of Redis and //");
   // Other clients take a password after the question mark. No reason below may show a part of it.
   if (/[?&]pass\w*=/i.test(address) || (form !== "unix" && /[?#]/.test(hosts + path))) {
-    throwInvalid("it takes no such query; its login must stand after //, as USER:PASSWORD@");
+    throwInvalid("its part after ? or # is not supported; its login must stand after //, as USER:PASSWORD@");
   }
   const location = form === "unix"
     ? parseSocketLocation(hosts, path, throwInvalid)

@@ -111,7 +111,7 @@ function describeErrorReply(message: string, { key = "" }: RedisAddress): string
     case "NOPERM":
       return `does not permit this user to do it (${message}); its ACL needs the rights that docs/reference/redis.md lists`;
     case "WRONGTYPE":
-      return `has another value than a stream at the key ${JSON.stringify(key)}; choose another key`;
+      return `has a value that is not a stream at the key ${JSON.stringify(key)}; choose another key`;
     case "OOM":
       return "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with --keep-events";
     case "READONLY":

@@ -199,7 +199,7 @@ function checkLocalFileSystem(path: string, existingPath: string, info: FileInfo
 function checkSingleName({ nlink, ctime }: FileInfo): void {
   if ((nlink ?? 1) <= 1) return;
   if (Math.abs(realTime.dateNow() - Number(ctime)) < TEMPORARY_LINK_MS) throw createSystemError("Busy");
-  throw new Error("the file has another hard link, with which it cannot share its log; replace one of them by a copy");
+  throw new Error("the file has another hard link, which would get a separate WAL; replace one link by a copy");
 }
 
 /** Refuses a file that is mounted without its directory. Its WAL would be private to a container, and end with it. */
@@ -207,7 +207,8 @@ function checkMount(path: string): void {
   const directory = getParentDirectory(path);
   if (!hasPermission("read", directory) || !hasPermission("write", directory) || !isMountPoint(path)) return;
   throw new Error(
-    "the file is mounted by itself, so its log would stay outside the mount and lose events; mount its directory",
+    "the file is mounted without its directory, so events in its write-ahead log would stay outside the mount " +
+      "and could be lost; mount its directory",
   );
 }
 
@@ -251,8 +252,8 @@ function checkWriter(path: string, database: FileInfo): void {
     using file = openRegularFile(probe, { write: true });
     if (!isOwnedByWriter(file.statSync(), database)) throw createSystemError("PermissionDenied", "permission denied");
   } catch (cause) {
-    const reason = `the files beside it are missing, and only a writer can create them (${errorReason(cause)})`;
-    throw new Error(`${reason}; let its owner run ollie stat on it, or use a copy`, { cause });
+    const reason = `its -shm file is missing, and only a writer can create it (${errorReason(cause)})`;
+    throw new Error(`${reason}; let the bus's owner run ollie stat to create it, or use a copy`, { cause });
   } finally {
     removeQuietly(probe);
   }
@@ -291,7 +292,7 @@ export function describeError(error: unknown): string {
     return `it is damaged, or not a bus (${errorMessage(error)}); ${remedy}`;
   }
   if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
-  const ownerRemedy = "check the owner and the mode of the file, of its directory, and of the files beside it";
+  const ownerRemedy = "check the owner and the mode of the file, its directory, FILE-wal, FILE-shm and FILE-run";
   if (isSystemError(error, "PermissionDenied")) return `permission denied; ${ownerRemedy}`;
   // Ollie creates all files before SQLite opens them, so a full disk is not the cause.
   if (isFailedOpen(error)) return `one of its files cannot be read (${errorMessage(error)}); ${ownerRemedy}`;

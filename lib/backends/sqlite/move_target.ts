@@ -78,7 +78,10 @@ export class DatabaseTarget implements MoveTarget {
     const isUnused = () => connection.tryExcludeWriters();
     await awaitUnused({ name: this.address, paths: [path], isUnused });
     if (!["new", "unfinished"].includes(await this.readState(identity))) {
-      throw new BusError("conflict", `cannot move a bus to ${this.address}: it has just been used; name a new one`);
+      throw new BusError(
+        "conflict",
+        `cannot move a bus to ${this.address}: another process has just used it; name a new bus`,
+      );
     }
     this.#checkOwner(path);
     await this.#write((sql) => {
@@ -94,7 +97,8 @@ export class DatabaseTarget implements MoveTarget {
     const allowedMode = file.gid === gid ? mode : mode & 0o606 | (mode & 0o006) << 3;
     const isOwn = file.uid === uid || file.uid === 0 || file.uid === (caller.uid ?? probeUserId(`${path}-run`));
     if (isOwn && !hasModeBit(file, 0o066 & ~allowedMode)) return;
-    const reason = "it admits other users than the old bus does; remove it with the files beside it, or name a new one";
+    const reason = "its owner or mode gives access to users who have none to the old bus; " +
+      "remove it with its -wal, -shm and -run files, or name a new bus";
     throw new BusError("forbidden", `cannot move a bus to ${this.address}: ${reason}`);
   }
 

@@ -150,7 +150,7 @@ export class Ledger {
     const { topic, key, schedule, replaces, advance } = event;
     if (schedule !== undefined) return this.#addSchedule(event, schedule);
     if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
-      throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule has changed`);
+      throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`);
     }
     if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
     if (key === undefined || replaces !== undefined) return append();

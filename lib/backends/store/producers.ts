@@ -56,8 +56,8 @@ export class Producers {
     if (sequence >= oldest) return receipts.get(sequence);
     throw new BusError(
       "conflict",
-      `cannot publish event ${sequence} of a producer that has finished all before ${oldest}; ` +
-        "use a new id when the count begins again",
+      `cannot publish event ${sequence} of a producer: it has declared its events before ${oldest} finished; ` +
+        "use a new producer id when its sequence numbers restart",
     );
   }
 

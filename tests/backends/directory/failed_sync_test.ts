@@ -31,7 +31,7 @@ Deno.test("a subscriber and a worker outlast a failed sync, and receive its even
   }
   assert.deepEqual(await receiving, [["1"], "1"]);
   assert.deepEqual(warnings.messages, [
-    `the readers of ${directory.path} wait: its new events cannot be synced: input/output error; check its disk`,
+    `delivery from ${directory.path} is paused: its new events cannot be synced: input/output error; check its disk`,
   ]);
 });
 

@@ -56,5 +56,8 @@ Deno.test("a subscription begins once there are file descriptors, and the direct
   const live = events.next();
   const { id } = await bus.publish("n", "red");
   assert.equal((await within(live, "a live event")).value?.id, id);
-  assert.equal(warnings.messages[0], `new events in ${directory.path} wait: this process has too many open files`);
+  assert.equal(
+    warnings.messages[0],
+    `delivery of new events in ${directory.path} is paused: this process has too many open files`,
+  );
 });

@@ -83,7 +83,7 @@ Deno.test("the backup of a missing bus does not replace an earlier one", async (
   const path = `${directory.path}/backup.db`;
   Deno.writeTextFileSync(path, "earlier");
   await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
-  await assert.rejects(bus.backup(path), /there is no bus/);
+  await assert.rejects(bus.backup(path), /the bus does not exist/);
   assert.equal(Deno.readTextFileSync(path), "earlier");
 });
 

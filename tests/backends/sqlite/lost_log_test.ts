@@ -132,7 +132,7 @@ for (const [state, damage] of [["empty", Deno.truncateSync], ["missing", Deno.re
     const content = Deno.readFileSync(path);
     damage(path);
     const refusal = new RegExp(
-      `work/groups.db is ${state}, but its log is left; ${DISK_ERROR_REMEDY}; otherwise restore .*work from a backup`,
+      `work/groups.db is ${state}, but its WAL exists; ${DISK_ERROR_REMEDY}; otherwise restore .*work from a backup`,
     );
     await assert.rejects(bus.later.list(), refusal);
     await assert.rejects(bus.publish("a", "2", { due }), refusal);

@@ -83,7 +83,7 @@ test("servers refuse restricted users while dead jobs fill a rule", async (fixtu
   await using admin = new HubBus(hub.url, { token: "2" });
 
   const message =
-    / cannot publish "job:2": unfinished jobs fill the retention limit keep=2; retry later, or ask the operator$/;
+    / cannot publish "job:2": the retention limit keep=2 is reached, and jobs prevent pruning; retry later, or ask the operator$/;
   await assert.rejects(eve.publish("job:2", ""), { code: "overloaded", message });
   for (const url of [`${hub.url}/pub/news`, `${ntfy.url}/news`]) {
     const response = await fetch(url, { method: "POST", headers: { authorization: "Bearer 1" }, body: "x" });
@@ -93,7 +93,10 @@ test("servers refuse restricted users while dead jobs fill a rule", async (fixtu
   await admin.publish("news", "");
   assert(bus.upkeep.isBehind);
   assert.equal(log.length, 1);
-  assert.match(log[0], /rule topic=>,keep=2 is full.* dead jobs of the group invoices .*"ollie jobs drop -g invoices /);
+  assert.match(
+    log[0],
+    /rule topic=>,keep=2 has reached its limit.* dead jobs of the group invoices .*"ollie jobs drop -g invoices /,
+  );
 });
 
 test("a rule has room again after its dead jobs are dropped, without a new event", async (fixture) => {

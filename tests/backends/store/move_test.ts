@@ -193,7 +193,7 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     const [from, to] = toAddresses(directory);
     await use(from, (bus) => bus.publish("a", "1"));
     await use(to, (bus) => bus.publish("a", "later", { due: "2999-01-01T00:00:00.000000000Z" }));
-    await assert.rejects(move(from, to), /that is another bus/);
+    await assert.rejects(move(from, to), /the target is another bus/);
     await use(from, (bus) => bus.publish("a", "2"));
   });
 }

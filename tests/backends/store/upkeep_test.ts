@@ -91,7 +91,7 @@ Deno.test("the client of a server ignores retention with a warning, and refuses 
   for (const address of [hub.url.replace("http", "ws"), files.addresses[0]]) {
     const log: string[] = [];
     await using bus = await openRawBus(address, { retention: { keep: 1 }, log: (line) => log.push(line) });
-    assert.match(log.join(), /ignores the option retention: its server owns the events/);
+    assert.match(log.join(), /ignores the option retention: only its server can remove events/);
     await assert.rejects(bus.prune({ keep: 1 }), { code: "unsupported" });
   }
 });

@@ -141,7 +141,7 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /^ollie pub: cannot publish to .*: .*\/events is not a directory, or is behind a link without a target\n$/,
+    /^ollie pub: cannot publish to .*: .*\/events is not a directory, or its path contains a broken symbolic link\n$/,
   );
   Deno.removeSync(bus);
   Deno.mkdirSync(bus);

@@ -27,7 +27,7 @@ Deno.test("ollie pub refuses a link without a target, as that of a disk which is
   Deno.symlinkSync("disk/bus", `${directory.path}/bus`);
   const { code, stderr } = await ollie(["pub", "-d", "red", "bus", "color"], { cwd: directory.path });
   assert.equal(code, 1);
-  assert.match(stderr, /is behind a link without a target\n$/);
+  assert.match(stderr, /its path contains a broken symbolic link\n$/);
 });
 
 for (const [how, spell] of Object.entries(SPELLINGS)) {

@@ -37,7 +37,7 @@ Deno.test("a full disk has exactly the events that were reported as published, a
       await using waiting = new Running([...OLLIE, "sub", "--cursor", `${directory.path}/cursor`, bus]);
       assert.match(
         await waiting.stderr.next() ?? "",
-        /wait: its index cannot be written; .* make room with ollie prune$/,
+        /is paused: its index cannot be written; .* make room with ollie prune$/,
       );
     }
     fillRest(bus);

@@ -94,7 +94,7 @@ Deno.test("a move refuses an empty database that another user has put in the pla
   const to = `sqlite:${machine.path}/shared/new.db`;
   await machine.succeed("member", `ollie pub -d x ${to} a; sqlite3 ${to.slice("sqlite:".length)} "DELETE FROM epochs"`);
   const { stderr } = await machine.run("owner", `ollie pub -d secret ./own a; ollie move ./own ${to}`);
-  assert.match(stderr, /it admits other users than the old bus does/);
+  assert.match(stderr, /gives access to users who have none to the old bus/);
 });
 
 Deno.test("a user who may only read a bus cannot move it, and creates nothing", async () => {

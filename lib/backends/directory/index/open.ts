@@ -31,7 +31,7 @@ export function createMemoryIndex(bus: PinnedPath): EventIndex {
 export async function openPrivateIndex(bus: PinnedPath, directory: string): Promise<EventIndex> {
   // Another user could forge a journal there, with which SQLite would remove any file.
   if (!createPrivateDirectory(directory, caller.uid)) {
-    throw new Error(`${directory} is a link, or another user's; use the cursor as that user, or name another one`);
+    throw new Error(`${directory} is a link, or belongs to another user; run as that user, or name another cursor`);
   }
   return new EventIndex(bus, await IndexDatabase.open(directory, "events.db", INDEX_SCHEMA));
 }

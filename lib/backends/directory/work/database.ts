@@ -424,7 +424,7 @@ function checkOrphanedWal(busPath: string): void {
   if (!tryOrUndefined(() => lstatIfExists(`${path}-wal`))?.isFile) return;
   const file = lstatIfExists(path);
   if (file !== undefined && (file.size > 0 || !file.isFile)) return;
-  throw new CorruptDatabaseError(`work/${DATABASE_FILE} is ${file ? "empty" : "missing"}, but its log is left`);
+  throw new CorruptDatabaseError(`work/${DATABASE_FILE} is ${file ? "empty" : "missing"}, but its WAL exists`);
 }
 
 /** Creates the file, and closes it before it has its name. Another thread may lock it from then on. */

@@ -92,7 +92,7 @@ export class GroupCopy {
   static plan(source: MoveSource, group: Group, { version, minorVersion }: MessageLimits): GroupCopy | undefined {
     const { name, filters, order, paused, settings } = group;
     if (measureUtf8(JSON.stringify(filters)) > MAX_FILTER_BYTES) {
-      source.reportLoss(`the group ${name}: its filters are too long for the description of a consumer`);
+      source.reportLoss(`the group ${name}: its filters are too long to store in a NATS consumer's description`);
       return undefined;
     }
     for (const option of ["order", "rate", "limit", "limitPerId", "coalesce", "announce"] as const) {
@@ -122,7 +122,7 @@ export class GroupCopy {
       if (isDelivered) this.#add(sequence, isOpen, isGap ? undefined : job);
       if (!isOpen || hasPassed(row.expires)) continue;
       if (isGap || !isDelivered) {
-        this.#source.reportLoss(`the job ${row.id} of the group ${name}: its event does not move as it is`);
+        this.#source.reportLoss(`the job ${row.id} of the group ${name}: its event cannot be copied to NATS unchanged`);
       } else if (row.priority !== 0) {
         this.#source.reportLoss(`the priorities in the group ${name}: ${MISSING_FEATURES.priority.reason}`);
       }

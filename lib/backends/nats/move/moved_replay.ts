@@ -61,7 +61,7 @@ export class MovedReplay {
         () => !signal.aborted,
       );
       this.#offset = { ...createOffset(this.#stream.id, first - 1), purges };
-      return this.#startWithGap(text, "the archive of its move has been removed; all stored events follow");
+      return this.#startWithGap(text, "the positions from before the move were removed; all stored events follow");
     }
     const isId = DATABASE_ID_FORMAT.isId(text);
     const wanted = isId ? await this.#findId(text, index) : parsePosition(text, DATABASE_ID_FORMAT);
@@ -70,11 +70,11 @@ export class MovedReplay {
     if (found === undefined) {
       return this.#startWithGap(
         text,
-        "the bus that has moved here did not know the position; all stored events follow",
+        "the position did not exist on the old bus before ollie move; all stored events follow",
       );
     }
     if (found !== wanted) {
-      return this.#startWithGap(text, "the bus that has moved here had lost its last events; the stored ones follow");
+      return this.#startWithGap(text, "the old bus lost its last events before the move; later stored events follow");
     }
     const snapshot = { before: this.#label(this.#offset), pages: [] };
     return { after: this.#offset, afterEventId: isId ? text : undefined, snapshot };

@@ -98,8 +98,8 @@ export function addPurge(info: StreamInfo, added: readonly Omit<PurgedRange, "ve
   if (ranges.length > MAX_RANGES) {
     throw new BusError(
       "unsupported",
-      `cannot prune the stream ${JSON.stringify(info.config.name)}: it can record the gaps of only ${MAX_RANGES} ` +
-        "filters; prune with a filter that includes earlier ones, or with none",
+      `cannot prune the stream ${JSON.stringify(info.config.name)}: it can record only ${MAX_RANGES} pruned ` +
+        "filters for gap errors; prune with a filter that covers the filters of earlier prunes, or without a filter",
     );
   }
   return { ...info.config.metadata, [METADATA_KEY]: JSON.stringify(ranges) };

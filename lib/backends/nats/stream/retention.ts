@@ -84,7 +84,9 @@ export async function checkRetention(stream: Stream, rules: readonly Rule[], log
   const { config } = await stream.requestOnce("read the limits", () => stream.fetchInfo());
   for (const limit of ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"] as const) {
     if (config[limit] <= 0 || (config.discard === "new" && (limit === "max_msgs" || limit === "max_bytes"))) continue;
-    log(`the stream ${name} has the limit ${limit}, which also removes unfinished jobs; "nats stream edit" removes it`);
+    log(
+      `the stream ${name} has the limit ${limit}, which also removes unfinished jobs; unset the limit with nats stream edit`,
+    );
   }
 }
 
@@ -103,7 +105,8 @@ function checkRules(stream: Stream, rules: readonly Rule[]): void {
     }
     if (coversStream(stream, rule, rules) || stream.hasMinorVersion(10)) continue;
     throw createError(
-      "NATS 2.9 reports no gaps if older events of other subjects stay; upgrade to 2.10, or " +
+      "on NATS 2.9, pruning only some subjects would let subscribers miss events without a gap error; " +
+        "upgrade to 2.10, or " +
         (stream.isExclusive ? "prune without a filter" : `give ${stream.prefix}.> a stream of its own`),
     );
   }

@@ -185,7 +185,7 @@ export class DeliveredJob implements JobOwner {
 
   #toLossError(action: string): BusError {
     const job = `the job ${JSON.stringify(this.#job.id)} of the group ${this.group}`;
-    return new BusError("conflict", `cannot ${action} ${job}: it is not this worker's any more`);
+    return new BusError("conflict", `cannot ${action} ${job}: this worker no longer holds the job`);
   }
 }
 

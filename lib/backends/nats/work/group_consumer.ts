@@ -243,7 +243,7 @@ export class GroupConsumer {
     const info = await fetchConsumerInfo(this.stream, this.group);
     // A node that is starting reports a consumer as missing until it has loaded it.
     if (info !== undefined || !this.stream.connection.isClustered) return info;
-    if ((await listConsumerNames(this.stream)).includes(this.name)) throw new Error("the group has no leader");
+    if ((await listConsumerNames(this.stream)).includes(this.name)) throw new Error("the NATS consumer has no leader");
   }
 
   /** Deletes the consumer, unless that has happened already. */
@@ -332,7 +332,7 @@ export class GroupConsumer {
   #toAckError(error: unknown): BusError {
     if (error instanceof BusError) return error;
     const reason = error instanceof errors.NoRespondersError
-      ? "the group has been deleted, or has no leader"
+      ? "the group has been deleted, or its consumer has no leader in the NATS cluster"
       : describeNatsError(error);
     return new BusError(classifyNatsError(error), `cannot answer a job of the group ${this.group}: ${reason}`, {
       cause: error,
@@ -387,7 +387,7 @@ export async function fetchGroupInfos(stream: Stream): Promise<Map<string, Consu
   await Promise.all((await listGroupNames(stream)).map(async (group) => {
     const info = await fetchConsumerInfo(stream, group);
     if (info === undefined) {
-      if ((await listGroupNames(stream)).includes(group)) throw new Error(`the group ${group} has no leader`);
+      if ((await listGroupNames(stream)).includes(group)) throw new Error(`${group}'s consumer has no leader`);
     } else if (DESCRIPTION_PATTERN.test(info.config.description ?? "")) infos.set(group, info);
   }));
   return infos;

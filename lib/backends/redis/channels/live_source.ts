@@ -117,7 +117,8 @@ export abstract class LiveSource {
 function createOutageGap(address: string): GapError {
   const time = formatTime(systemClock());
   const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
-  gap.message = `${address} was away, and events that were published meanwhile are lost: only a stream keeps them`;
+  gap.message = `${address} was unreachable, and events that were published meanwhile are lost; ` +
+    "to keep events during an outage, use a Redis stream";
   return gap;
 }
 

@@ -134,7 +134,7 @@ function findChannelProblem(name: Uint8Array, topic: string): string | undefined
   }
   const channel = tryDecodeUtf8(name);
   if (channel === undefined) return "its name is not UTF-8";
-  return topicToChannel(topic) === channel ? undefined : "no topic has this channel";
+  return topicToChannel(topic) === channel ? undefined : "no topic maps to this channel name";
 }
 
 /** The tags that begin a name and show its kind, since `key:*` is a pattern, but also the channel of the id `*`. */

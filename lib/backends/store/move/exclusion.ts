@@ -25,7 +25,7 @@ export function lockAgainstMoves(
   const file = Deno.openSync(directory);
   if (file.tryLockSync(true)) return toLock(file);
   file.close();
-  const fallback = "a subscriber or another ollie move has it open; wait for its end";
+  const fallback = "a subscriber or another ollie move has it open; wait until that process exits";
   throw createInUseError(name, describeLockHolders([directory, ...databases]), fallback);
 }
 
@@ -70,7 +70,7 @@ export async function awaitUnused({ name, paths, isUnused }: UsedFiles): Promise
     }, { timeoutMs: IN_USE_TIMEOUT_MS });
   } catch (error) {
     if (!isLocked(error)) throw error;
-    const fallback = `another process has it open, or this user may not write it; find that with lsof ${
+    const fallback = `another process has it open, or this user may not write it; to find such a process, run lsof ${
       paths.join(" ")
     }`;
     throw createInUseError(name, describeLockHolders(paths), fallback);

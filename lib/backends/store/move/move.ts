@@ -84,13 +84,13 @@ export async function moveBus(
     new BusError("conflict", `cannot move ${origin.name} to ${target.address}: ${reason}`);
   const { identity, movedTo } = origin;
   if (movedTo !== undefined && movedTo !== target.address) {
-    throw refuse(`it has moved to ${movedTo}; name that, or return to it first, as ollie manual describes`);
+    throw refuse(`it has moved to ${movedTo}; name that as the target, or undo that move (see ollie manual)`);
   }
   const state = await target.readState(identity);
   if (state === "finished" && movedTo !== undefined) return undefined;
-  if (state === "finished") throw refuse("that has an earlier state of the same bus; name a new one");
+  if (state === "finished") throw refuse("the target has an earlier state of the same bus; name a new bus");
   if (state === "other") {
-    throw refuse("that is another bus, or in use; name a new one, and start no program with it before the move");
+    throw refuse("the target is another bus, or is in use; name a new bus, and let no program open it before the move");
   }
   if (state === "new" && movedTo !== undefined) onNote?.(`${movedTo} is missing, so the move begins again`);
 
@@ -101,7 +101,7 @@ export async function moveBus(
     losses.add(description);
   };
   const checkLosses = () => {
-    if (losses.size > 0 && !force) throw refuse("some things would be lost; to move the rest, add --force");
+    if (losses.size > 0 && !force) throw refuse("the items listed above would be lost; to move the rest, add --force");
   };
   {
     await using store = await origin.open();

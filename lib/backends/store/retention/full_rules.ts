@@ -107,7 +107,7 @@ export function compileFullQuotas(
 
 /** Returns the reason for a refused client. It names no group and no topic, since the client may not know them. */
 export function formatRefusal({ limit }: FullQuota): string {
-  return `unfinished jobs fill the retention limit ${limit}; retry later, or ask the operator`;
+  return `the retention limit ${limit} is reached, and jobs prevent pruning; retry later, or ask the operator`;
 }
 
 /** Returns the warning for the operator, with the commands that make room. */
@@ -125,6 +125,6 @@ export function formatWarning({ rule, topic, limit, hold: { group, state } }: Fu
   }[state];
   const ruleName = [...rule.filters.map((filter) => `topic=${filter}`), limit].join();
   const topics = topic === undefined ? "its topics" : JSON.stringify(topic);
-  return `${busName}: the retention rule ${ruleName} is full, so restricted users cannot publish on ${topics}: ` +
-    `${jobs} ${group} hold the events; ${remedy}`;
+  return `${busName}: the retention rule ${ruleName} has reached its limit, so restricted users cannot publish ` +
+    `on ${topics}: ${jobs} ${group} prevent pruning; ${remedy}`;
 }

@@ -156,9 +156,9 @@ export class WriteRetrier {
       } catch (error) {
         if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
         const reason = isLocked(error)
-          ? "another process holds their lock; if that process is stopped, continue or kill it"
-          : `their database cannot be written; ${suggestDiskRemedy(error)}`;
-        if (!this.#hasWarned) warn({ message: `the work groups of ${this.#busName} wait: ${reason}` });
+          ? "another process holds the lock on the job database; if that process is stopped, continue or kill it"
+          : `the job database cannot be written; ${suggestDiskRemedy(error)}`;
+        if (!this.#hasWarned) warn({ message: `the work groups of ${this.#busName} are blocked: ${reason}` });
         this.#hasWarned = true;
         this.#delay ??= sleep(RETRY_DELAY_MS).then(() => this.#delay = undefined);
       }

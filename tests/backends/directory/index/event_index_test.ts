@@ -165,7 +165,7 @@ Deno.test("events wait with a warning while the index cannot be written", async 
   moveEvent(path, A);
   await until("the warning", () => warnings.messages.length > 0);
   fullDisk[Symbol.dispose]();
-  assert.match(warnings.messages[0], /^new events in .* wait: its index cannot be written/);
+  assert.match(warnings.messages[0], /^delivery of new events in .* is paused: its index cannot be written/);
   assert.deepEqual(await takeTexts(events, 1), [A]);
 });
 

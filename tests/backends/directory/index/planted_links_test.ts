@@ -27,6 +27,9 @@ Deno.test("a reader warns of a link in the place of the shared index, and reads 
 Deno.test("a link in the place of a cursor's private index is refused", async () => {
   using directory = temporaryDirectory();
   const { path, target } = plantLink(directory.path, "cursor.index");
-  await assert.rejects(openPrivateIndex(new PinnedPath(path), `${path}/cursor.index`), /is a link, or another user's/);
+  await assert.rejects(
+    openPrivateIndex(new PinnedPath(path), `${path}/cursor.index`),
+    /is a link, or belongs to another user/,
+  );
   assert.deepEqual([...Deno.readDirSync(target)], []);
 });

@@ -252,7 +252,7 @@ testOnNats("a stream refuses a prune whose gaps it cannot record", STREAM, async
   await bus.prune({ filter: topics.slice(1), keep: 0 });
   await assert.rejects(
     bus.prune({ filter: topics[0], keep: 0 }),
-    /only 256 filters; prune with a filter that includes/,
+    /only 256 pruned filters for gap errors; prune with a filter that covers/,
   );
   await bus.publish(topics[0], "");
   assert.equal((await bus.prune({ filter: "room.*", keep: 0 })).events, 2);

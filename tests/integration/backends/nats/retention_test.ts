@@ -324,7 +324,10 @@ for (const [limit, retention] of [["keep=2", { keep: 2 }], ["max-bytes=600", { m
     const log: string[] = [];
     await using limited = await openWithRetention(server, retention, log);
     await until("the warning", () => log.length > 0);
-    assert.match(log[0], new RegExp(`rule topic=>,${limit} is full, .* dead jobs of the group g hold the events`));
+    assert.match(
+      log[0],
+      new RegExp(`rule topic=>,${limit} has reached its limit, .* dead jobs of the group g prevent pruning`),
+    );
     await using hub = await serveHub(limited, { port: 0, tokens: await Tokens.parse("1 eve pub=>"), dashboard: false });
     await using eve = new HubBus(hub.url, { token: "1" });
     await assert.rejects(eve.publish("news", ""), { code: "overloaded" });
@@ -342,7 +345,7 @@ testOnNats("waiting jobs fill a rule only once a worker could have finished them
   await until("the first run", () => log.length > 0);
   assert.equal(limited.upkeep?.findFullRule("job"), undefined);
   using _old = secondsLater(2000);
-  await until("the warning", () => log.some((line) => line.includes("waiting jobs of the group g hold the events")));
+  await until("the warning", () => log.some((line) => line.includes("waiting jobs of the group g prevent pruning")));
 });
 
 testOnNats("retention warns of a limit of the stream, which ignores jobs", STREAM, async (bus, server) => {
@@ -355,8 +358,8 @@ testOnNats("retention warns of a limit of the stream, which ignores jobs", STREA
 
 testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
   await assert.rejects(openWithRetention(server, { keep: 1, keepLatest: true }), /leave out keep-latest/);
-  await assert.rejects(openWithRetention(server, { keepPerTopic: 1 }), /no gaps for a limit per topic/);
-  await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /no gaps for a limit per topic/);
+  await assert.rejects(openWithRetention(server, { keepPerTopic: 1 }), /limit per topic, .* without a gap error/);
+  await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /limit per topic, .* without a gap error/);
   await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /leave out keep-latest/);
 });
 

@@ -178,7 +178,7 @@ test("a bus names the permission that its user lacks to find or create the strea
   for (const user of Object.keys(RESTRICTED)) {
     for (const prefix of user === "create" ? ["new"] : ["new", "app"]) {
       const address = server.url(prefix).replace("//", `//${user}:x@`);
-      await checkRefused(address, "forbidden", /Permissions Violation .*; permit that, or /);
+      await checkRefused(address, "forbidden", /Permissions Violation .*; grant that right, or /);
     }
   }
 }, {

@@ -143,7 +143,7 @@ testOnNats(
       console.warn = warn;
     }
     assert.deepEqual(warnings, [
-      `${server.url()} is away; a worker of the group g waits for it`,
+      `${server.url()} is unreachable; a worker of the group g waits for it`,
       'the stream "EVENTS" is gone; the group g waits for it',
     ]);
     await using other = new NatsBus(server.url(), STREAM);

@@ -115,12 +115,12 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
       (bus) => bus.publish("n", "1"),
       /does not permit this user to do it \(.*docs\/reference\/redis.md/,
     ],
-    [":secret@", "text", (bus) => bus.publish("n", "1"), /has another value than a stream at the key "text"; choose/],
+    [":secret@", "text", (bus) => bus.publish("n", "1"), /has a value that is not a stream at the key "text"; choose/],
     [
       ":secret@",
       "text",
       (bus) => bus.subscribe("n").next(),
-      /has another value than a stream at the key "text"; choose/,
+      /has a value that is not a stream at the key "text"; choose/,
     ],
   ];
   for (const [login, key, action, expected] of cases) {

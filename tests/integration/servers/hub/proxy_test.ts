@@ -43,7 +43,10 @@ function testBehind(name: WebServerName): void {
     const checked = await ollie(["doctor", bus]);
     assert.deepEqual([checked.code, checked.stderr], [0, ""], checked.stdout);
     const noSlash = await ollie(["pub", "-d", "red", bus.slice(0, -1), "color"]);
-    assert.match(noSlash.stderr, /names another address \(status 30[12]\); the path of a hub ends with a \/\n$/);
+    assert.match(
+      noSlash.stderr,
+      /redirects to another address \(status 30[12]\); check that the hub's path ends with a \/\n$/,
+    );
 
     await using sub = await Running.sub("-m", "-f", "text", "-e", "color.>", bus);
     const streams = await Promise.all(

@@ -151,7 +151,10 @@ Deno.test("a bus at a bare server rejects all that needs an extension, and sends
     "work groups": bus.work("group").next(),
   };
   const rejections = Object.entries(attempts).map(([extension, attempt]) =>
-    assert.rejects(attempt, new RegExp(`has not agreed to Ollie's extensions, so it has no ${extension}`))
+    assert.rejects(
+      attempt,
+      new RegExp(`has not accepted Ollie's protocol extensions, so it does not support ${extension}`),
+    )
   );
   await within(Promise.all(rejections), "the errors");
   assert.deepEqual(server.received, []);
@@ -168,7 +171,7 @@ Deno.test("a bus at a bare server rejects a cursor", async () => {
 Deno.test("a Spoke at a bare server rejects a presence", async () => {
   await using server = new BareServer();
   await using spoke = new Spoke(server.url);
-  await assert.rejects(spoke.presence("room").ready, /it has no presence/);
+  await assert.rejects(spoke.presence("room").ready, /it does not support presence/);
 });
 
 Deno.test("ollie sub prints the events that ollie pub sends through a bare server", async () => {
@@ -178,7 +181,7 @@ Deno.test("ollie sub prints the events that ollie pub sends through a bare serve
     server.subscribed("user:7").then(() => ollie(["pub", "-d", '{"a": 1.0}\n', server.url, "user:7"])),
     ollie(["sub", server.url]).then(({ code, stderr }) => {
       assert.equal(code, 1);
-      assert.match(stderr, /cannot subscribe to ">": .* no wildcards; name each topic, or use ollie hub/);
+      assert.match(stderr, /cannot subscribe to ">": .* does not support wildcards; name each topic, or use ollie hub/);
     }),
   ]);
   assert.deepEqual([pub.code, pub.stderr], [0, ""]);

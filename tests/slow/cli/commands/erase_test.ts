@@ -92,5 +92,5 @@ Deno.test("--keep 0 names the file that a killed publisher has left", async () =
   Deno.writeTextFileSync(`${directory.path}/tmp/${nameAt(0, "user:ann")}`, "hunter");
   const { code, stderr } = await ollie([...ERASE, directory.path]);
   assert.equal(code, 1);
-  assert.match(stderr, /has left tmp\/.*user:ann; remove it/);
+  assert.match(stderr, /has left the file tmp\/.*user:ann behind; remove that file/);
 });

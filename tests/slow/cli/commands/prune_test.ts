@@ -95,8 +95,12 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
       ["hub", "--retention", "keep=1", "--retention", "topic=a,keep=2", path],
       'cannot use the rule for "a": earlier rules match all of its events',
     ],
-    [2, ["prune", "--keep-per-topic", "1", "--keep", "9", path], "one topic could still push out the others"],
-    [2, ["hub", "--retention", "keep-per-topic=1,max-bytes=20M", path], "one topic could still push out the others"],
+    [2, ["prune", "--keep-per-topic", "1", "--keep", "9", path], "mixes a limit per topic with keep or max-bytes"],
+    [
+      2,
+      ["hub", "--retention", "keep-per-topic=1,max-bytes=20M", path],
+      "mixes a limit per topic with keep or max-bytes",
+    ],
     [2, ["prune", "--keep-latest", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
     [2, ["hub", "--retention", "older-than=x", path], "--retention older-than takes a duration"],
   ];

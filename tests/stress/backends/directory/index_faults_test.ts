@@ -103,7 +103,7 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   await succeed("pub", "-d", "2\n", bus.path, "n");
   const published = await fetch(new URL("/pub/n", url), { method: "POST", body: new Blob(["3\n"]) });
   assert(published.ok, await published.text());
-  const warning = /new events in .* wait: another process holds the lock of its index; .*continue or kill it/;
+  const warning = /new events in .* is paused: another process holds the lock of its index; .*continue or kill it/;
   for (let line; !warning.test(line = await subscriber.stderr.next() ?? "");) assert.notEqual(line, "");
   const stored = await fetch(new URL("/sub/n?replay=all&until=now&format=ndjson", url));
   assert.match(await stored.text(), /"payload":1,.*"payload":2,.*"payload":3,/s);

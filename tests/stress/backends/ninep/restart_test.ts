@@ -320,7 +320,7 @@ Deno.test("the publish queue for a 9P server that is down is bounded", async () 
     if (outcome instanceof BusError) {
       assert.match(
         outcome.message,
-        /^cannot publish to unix:\S+: the server is away and \d+ bytes wait for it; publish later$/,
+        /^cannot publish to unix:\S+: the server is unreachable, and \d+ bytes are already queued for it; publish later$/,
       );
       return true;
     }

@@ -283,7 +283,9 @@ Deno.test("an erasure on a full disk fails unless it has erased, and succeeds on
     fillRest(disk.path);
     const { code, stderr } = await erase(user);
     if (code === 0) assert.equal(await findSecret(user), "");
-    else if (/cannot erase all payloads: the disk was too full to overwrite them; make room/.test(stderr)) refusals++;
+    else if (
+      /cannot erase all payloads: the disk was too full to overwrite the removed payloads; make room/.test(stderr)
+    ) refusals++;
     else assert.fail(stderr);
   }
   assert(refusals > 0);

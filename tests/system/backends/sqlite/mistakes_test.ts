@@ -144,7 +144,7 @@ Deno.test("a hard link to the file alone is refused, and the bus goes on", async
     "ollie pub -d 1 sqlite:bus.db a; ln bus.db link.db; ollie pub -d 2 sqlite:link.db a; ollie events sqlite:bus.db",
     { cwd: database.directory },
   );
-  assert.match(stderr, /another hard link.*replace one of them by a copy/);
+  assert.match(stderr, /another hard link.*replace one link by a copy/);
   assert.equal(stdout, "1\n");
 });
 

@@ -8,7 +8,7 @@ import { takeJob } from "../../../../support/reading.ts";
 import type { NatsServer } from "../nats_server.ts";
 import { type OldBus, read, readAfter, testMove } from "./moving.ts";
 
-const UNFINISHED = /a move to it has not finished; wait for ollie move, or run that again/;
+const UNFINISHED = /a move to it has not finished; wait for ollie move, or if it died, rerun it/;
 
 /** The option that ends a move after its first page of events. */
 const INTERRUPT = {
@@ -84,7 +84,7 @@ testMove("a move lists all losses before it writes, and the copy finds no others
   for (const name of [invalid, "2026-01-01T00:00:01,000000000+00:00_a b"]) {
     Deno.writeTextFileSync(`${old.path}/events/${name}`, "script");
   }
-  await checkRefused(old, server, /some things would be lost/);
+  await checkRefused(old, server, /the items listed above would be lost/);
   const { losses } = old;
   assert.deepEqual(
     losses.map((loss) => loss.replace(/: .*/, "")).sort(),
@@ -101,7 +101,7 @@ testMove("a move lists all losses before it writes, and the copy finds no others
       "the priorities in the group g",
       `the schedule ${ids.cron} of report`,
       'the spelling of the topic "a b"',
-      "the window of days of keys",
+      "the deduplication keys that last for days",
     ].sort(),
   );
   await old.moveTo(server.url(), { force: true });
@@ -136,7 +136,7 @@ testMove("a move refuses a stream that it has not created, even an empty one", a
 testMove("a move is refused if another bus has the name of a side stream", async (old, server) => {
   await fill(old);
   await ask(server, ({ streams }) => streams.add({ name: "ollie-moved", subjects: ["other.>"] }));
-  await checkRefused(old, server, /needs the name of the stream "ollie-moved"/);
+  await checkRefused(old, server, /the stream name "ollie-moved" is taken/);
 });
 
 testMove("each process refuses the bus until an interrupted move has finished", async (old, server) => {
@@ -155,7 +155,7 @@ testMove("a process asks for its restart when a move has replaced its deleted st
   await early.ping();
   await ask(server, ({ streams }) => streams.delete("ollie"));
   await old.moveTo(server.url());
-  await assert.rejects(early.ping(), /a bus has moved there since this process opened it/);
+  await assert.rejects(early.ping(), /ollie move replaced its stream while it was open/);
 });
 
 testMove("a move fails if another program publishes among its events", async (old, server) => {
@@ -191,7 +191,7 @@ for (const lost of ["ollie/msgs", "ollie/obs", "ollie-work/msgs", "ollie-later/m
     await server.kill();
     Deno.removeSync(server.locateStream(lost), { recursive: true });
     await server.restart();
-    if (lost === "ollie/msgs") await assert.rejects(connect(server.url()), /it has lost moved events/);
+    if (lost === "ollie/msgs") await assert.rejects(connect(server.url()), /it lost events that were moved to it/);
     assert.equal(await old.moveTo(server.url()), 3);
     await checkFilled(server.url(), id);
   });
