@@ -154,7 +154,7 @@ export function testWork(backend: Backend): void {
     assert(job.signal.aborted);
     await assert.rejects(job.ack(), BusError);
     const [{ state, reason }] = await bus.groups.jobs("g");
-    assert.deepEqual([state, reason], ["dead", "the worker's loop ended without an answer to the job"]);
+    assert.deepEqual([state, reason], ["dead", "the loop over the jobs ended before it acknowledged this job"]);
   });
 
   test(backend, "events that are published while a group has no worker wait for the next one", async (bus) => {
@@ -436,7 +436,7 @@ export function testGroupFilters(backend: Backend): void {
 
   test(backend, "a worker is refused if its group would have more than 100 filters", async (bus) => {
     await using _jobs = await awaitReady(bus.work("g", Array.from({ length: 100 }, (_, number) => `a.${number}`)));
-    await assert.rejects(bus.work("g", "b").ready, /cannot add 1 to the 100 filters of the group g/);
+    await assert.rejects(bus.work("g", "b").ready, /cannot add filters to the group g: it would have 101,/);
   });
 
   test(backend, "an operator removes a filter with its unfinished jobs, once no worker has it", async (bus) => {
@@ -445,7 +445,7 @@ export function testGroupFilters(backend: Backend): void {
     await (await takeJob(wide)).fail("odd");
     await (await takeJob(wide)).retry({ delayMs: HOUR_MS });
     await using jobs = await awaitReady(bus.work("g", "a"));
-    await assert.rejects(bus.groups.removeFilter("g", "b"), /the worker "w" takes its jobs/);
+    await assert.rejects(bus.groups.removeFilter("g", "b"), /the worker "w" still uses the filter/);
     await wide.return();
     await bus.groups.removeFilter("g", "b");
     await assert.rejects(bus.groups.removeFilter("g", "b"), /the group has a;/);

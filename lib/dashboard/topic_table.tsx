@@ -20,7 +20,8 @@ import { Scroller, useStableOrder, useViewport } from "./widgets/scroller.tsx";
 const MIN_SORTED_TOPICS = 128;
 
 const LABEL = "Topics. Use the arrow keys to move; Enter lists a topic's events.";
-const RATE_TITLE = "Events per second, averaged over 10 seconds. The bars show the last minute; grey was not counted.";
+const RATE_TITLE =
+  "Events per second, averaged over 10 seconds. The bars show the last minute; grey marks missing data.";
 
 const rates = computed(() => computeTopicRates(recentSeconds.value));
 /** The SVG path that covers the seconds of a sparkline in which the page may have missed events. */
@@ -120,10 +121,10 @@ function formatTopicCount(matching: number): string {
     if (isSearchingTopics.value) return "searching…";
     if (foundTopics.value.overflowed) return `the last ${formatCount(matching)} found; narrow the search for others`;
     if (search.value.filters.length > 0) return `${formatCount(matching)} of all topics`;
-    return `${formatCount(matching)} found among recent topics; for older ones, enter a whole name or a filter`;
+    return `${formatCount(matching)} found among recent topics; to search older topics, enter a full topic or a filter`;
   }
   if (size === 0) return "";
-  if (hasOnlyRecentTopics.value) return `${formatCount(size)} recently active; a filter searches all topics`;
+  if (hasOnlyRecentTopics.value) return `${formatCount(size)} recently active; enter a filter to search all topics`;
   const all = overflowed ? `the ${formatCount(size)} most recently active` : formatCount(size);
   return search.value.filters.length === 0 && !search.value.hasText ? all : `${formatCount(matching)} of ${all}`;
 }

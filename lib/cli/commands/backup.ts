@@ -49,7 +49,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const backend = findBackend(address);
   const location = backend.name === "sqlite" ? await backend.locate?.(address) : undefined;
   if (location === undefined) {
-    const remedy = backend.isClient ? "name the store of that server, on its machine; " : "";
+    const remedy = backend.isClient ? "on the server's machine, name the bus that it serves; " : "";
     throw new UsageError(
       `cannot back up ${
         redactSecrets(address)

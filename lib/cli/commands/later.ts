@@ -103,7 +103,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;
     const reason = foundIds.length > 1
       ? `several events have this key; add --topic or --author, or name one of ${foundIds.join(", ")}`
-      : `it is not a delayed event, not any more, or not of this topic or author; ollie later ${address} lists the ids`;
+      : `no such delayed event is pending, or it has another topic or author; ollie later ${address} lists the ids`;
     logLine("ollie later", `cannot cancel ${id}: ${reason}`);
     status = 1;
   }

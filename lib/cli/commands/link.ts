@@ -82,7 +82,7 @@ export async function run(args: readonly string[]): Promise<number> {
   ]);
   if (caller.isConfined && !mayLink(from, to)) {
     throw new CommandError(
-      `cannot link ${from} to ${to}: other writers of the first could redirect writes into the second; ` +
+      `cannot link ${from} to ${to}: other writers of the source could use symbolic links to change the target; ` +
         "serve one of them with ollie hub, and name its URL",
     );
   }

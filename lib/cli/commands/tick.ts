@@ -43,7 +43,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (bus.later?.publishDue === undefined) {
     throw new UsageError(
       `cannot publish the delayed events of ${address}: it is not a directory or a SQLite bus; ` +
-        "name one of these, since a hub, a 9P server and NATS publish their own",
+        "a hub, a 9P server and NATS publish their delayed events without ollie tick",
     );
   }
   dropPermissionsExcept(...resolved.permissions);

@@ -73,7 +73,7 @@ export function parseRange(options: RangeOptions): EventRange {
     throwConflict(snapshotFlag ?? "--last", "--cursor", "a cursor resumes after the events that have been printed");
   }
   if (snapshotFlag !== undefined && typeof end === "object") {
-    throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints the last events that there are now`);
+    throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints only the current event of each topic`);
   }
   return {
     // Not every bus keeps events, so ask for stored ones only with these options.

@@ -41,7 +41,7 @@ export function parseListenPort(option: string, text: string, hostname?: string)
   if (address.transport === "tcp") return address;
   throw new UsageError(
     `cannot use ${option} ${text}: only 9P is served at a Unix socket; ` +
-      `name a port, which only this machine can reach, or use ollie hub --9p ${text}`,
+      `name a port (without a host, only this machine can reach it), or use ollie hub --9p ${text}`,
   );
 }
 

@@ -23,7 +23,7 @@ import { formatEpochMs } from "../../platform/time/clock.ts";
 const BYTES_PER_TIMEOUT = 256 * 1024;
 
 const LIMIT_REASON =
-  "the name of this token has too many connections; close one, or ask the operator for a higher --limit connections=N";
+  "this token's user has too many connections; close one, or ask the operator for a higher --limit connections=N";
 
 /** A bus on which each wait for the server has the timeout. */
 export class OneShotBus extends AbstractBus {

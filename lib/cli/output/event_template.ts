@@ -58,11 +58,11 @@ export function parseTemplate(text: string, option: string, endsInNul = false): 
       trailingLiteral = "";
       continue;
     }
-    if (invalid === "{") throw new UsageError(`${option}: a { has no }; write \\{ for a brace`);
+    if (invalid === "{") throw new UsageError(`${option}: a "{" has no closing "}"; write \\{ for a brace`);
     const literal = plain ?? (escaped === undefined ? undefined : ESCAPES[escaped]);
     if (literal === undefined) {
       const escapes = formatList(Object.keys(ESCAPES).map((key) => `\\${key}`), "and");
-      throw new UsageError(`${option}: there is no \\${escaped ?? ""}; there are ${escapes}`);
+      throw new UsageError(`${option}: \\${escaped ?? ""} is not an escape sequence; the valid ones are ${escapes}`);
     }
     parts.push(utf8.encode(literal));
     trailingLiteral = literal;

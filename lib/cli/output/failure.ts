@@ -92,5 +92,5 @@ export function printError(line: string): void {
 
 /** Logs why a running server cannot use a changed file. */
 export function logReloadFailure(commandName: string, error: unknown): void {
-  logLine(commandName, `${errorMessage(error)}; the server keeps the old contents`);
+  logLine(commandName, `${errorMessage(error)}; the server keeps using the file's previous contents`);
 }

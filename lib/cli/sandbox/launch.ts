@@ -100,8 +100,8 @@ type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
 function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Worker {
   if (access.some(({ isNative }) => isNative)) {
     throw new CommandError(
-      "cannot use this bus here: its library does not run in a Web Worker; " +
-        "copy the events to a directory with ollie link, and name that",
+      "cannot use this bus here: its native library does not run in this command's sandbox, a Web Worker; " +
+        "copy the events to a directory with ollie link, and use that directory",
     );
   }
   const mergedAccess: WorkerAccess = {

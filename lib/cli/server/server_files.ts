@@ -141,7 +141,7 @@ export class ServerFileReader {
 async function findFault(flag: FileFlag, path: string, text: string): Promise<string | undefined> {
   if (flag === "cert") return await findCertificateFault(text);
   if (flag !== "tokens" || !/^\/run\/(user\/\d+\/)?credentials\//.test(path)) return undefined;
-  return "is a copy that systemd makes at the start, so a revoked token works until a restart; name the original file";
+  return "is a systemd credential, copied at startup, so a revoked token works until a restart; name the original file";
 }
 
 /** Finds a fault of a certificate that does not keep a server from listening. */

@@ -61,7 +61,9 @@ export function parseDatabasePath(address: string): string {
   const createAddressError = (remedy: string) =>
     new BusError("invalid", `${quoteAddress(address)} is not the address of a SQLite bus: ${remedy}`);
   if (path === ":memory:") throw createAddressError("for a bus in memory, write mem:");
-  if (path.startsWith("~/")) throw createAddressError("the shell leaves ~ as it is there; write $HOME in its place");
+  if (path.startsWith("~/")) {
+    throw createAddressError('the shell does not expand ~ after "sqlite:"; write $HOME instead');
+  }
   if (/\?\w+=/.test(path)) throw createAddressError("it takes no options; write sqlite:FILE alone");
   // Other programs disagree on whether sqlite:///bus.db is in the root.
   if (path === "" || path.startsWith("//")) {

@@ -64,8 +64,8 @@ export function checkFilter(filter: string): void {
   const parts = filter.split(/[.:]/).length;
   if (parts <= MAX_WILDCARD_PARTS) return;
   throw new FilterError(
-    `the filter ${JSON.stringify(filter)} has ${parts} parts between dots and colons, and with several * only ` +
-      `${MAX_WILDCARD_PARTS} are allowed: use one *, or end it earlier with >`,
+    `the filter ${JSON.stringify(filter)} has ${parts} parts between dots and colons, but a filter with ` +
+      `more than one * may have only ${MAX_WILDCARD_PARTS}: use one *, or end it earlier with >`,
   );
 }
 

@@ -37,10 +37,10 @@ export function explainForeignWildcard(filter: string): string | undefined {
     const segments = levels.map((level, index) =>
       level === "#" && index === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
     );
-    return `${describeMistake(mqttWildcard)}: topics have dots, * is one segment and > is the rest; ` +
+    return `${describeMistake(mqttWildcard)}: dots separate segments, * matches one segment, and > matches the rest; ` +
       `write '${segments.join(".")}'`;
   }
   if (!/[^.:]\*|\*[^.]/.test(filter)) return undefined;
-  return `${describeMistake("*")}: it is one only as a whole segment, or after a colon; ` +
+  return `${describeMistake("*")}: a wildcard must be a whole segment, or follow a colon; ` +
     "write a filter such as 'color.>'";
 }

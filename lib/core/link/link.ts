@@ -206,7 +206,9 @@ async function copyAll(source: RawLinkEnd, target: RawLinkEnd, options: CopyOpti
   const hasBacklog = await followSource(source, transfers, { ...options, signal }).finally(() => transfers.close());
   failure.signal.throwIfAborted();
   if (!hasBacklog && transfers.size === 0) return;
-  if (cursor !== undefined) return log(`stopped while ${target.name} was behind; the next run resumes at the cursor`);
+  if (cursor !== undefined) {
+    return log(`stopped before ${target.name} had all events; the next run resumes at the cursor`);
+  }
   const unconfirmed = `${transfers.size} unacknowledged ${transfers.size === 1 ? "event" : "events"}`;
   const lost = [...transfers.size > 0 ? [unconfirmed] : [], ...hasBacklog ? ["the unread events"] : []].join(" and ");
   throw new BusError(
@@ -293,7 +295,7 @@ async function copyEvent(
   // An event that has come back to the source was copied to the target the first time.
   if (to === from || via.includes(to) || via.includes(from)) return;
   if (via.length >= MAX_HOPS) {
-    throw new RefusedEventError(`it has been on ${via.length} buses, the maximum`);
+    throw new RefusedEventError(`it has passed through ${via.length} buses, the hop limit of links`);
   }
   const topic = sanitizeTopic(event.topic);
   checkOrder();

@@ -33,7 +33,7 @@ export function widenFilters({ name, filters }: NamedFilters, requested: readonl
   if (added.size === 0 || filters.length + added.size <= MAX_GROUP_FILTERS) return [...filters, ...added];
   throw new BusError(
     "conflict",
-    `cannot add ${added.size} to the ${filters.length} filters of the group ${name}: a group takes ` +
+    `cannot add filters to the group ${name}: it would have ${filters.length + added.size}, and the maximum is ` +
       `${MAX_GROUP_FILTERS}; remove those that no worker needs with ollie jobs remove-filter`,
   );
 }
@@ -75,7 +75,10 @@ export function narrowFilters(
   const worker = workers.find((worker) => !findNeeded(worker).every(isNarrower));
   if (worker === undefined) return remaining;
   const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
-  throw new BusError("conflict", `${action}: ${subject} takes its jobs; restart each such worker with other filters`);
+  throw new BusError(
+    "conflict",
+    `${action}: ${subject} still uses the filter; restart each such worker with other filters`,
+  );
 }
 
 /** Returns {@linkcode GroupStatus.unserved}, as a part of a status. */

@@ -13,7 +13,7 @@ import type { Jobs, RawWorkOptions } from "./work.ts";
 export const LEAVE_TIMEOUT_MS = 5000;
 
 /** The answer to a job that the caller has left unanswered. Its code may still run, so `retry` would not do. */
-const UNANSWERED = { type: "abandon", reason: "the worker's loop ended without an answer to the job" } as const;
+const UNANSWERED = { type: "abandon", reason: "the loop over the jobs ended before it acknowledged this job" } as const;
 
 const DONE = { done: true, value: undefined } as const;
 

@@ -60,7 +60,9 @@ function formatNote(count: number): string | undefined {
 function Row({ worker: { name, address, since, running, jobs, lease } }: { worker: WorkerStatus }) {
   const now = currentTime.value;
   const labels = jobs.map(({ topic, since }) => since === undefined ? topic : `${topic} (${formatAge(since)})`);
-  if (running > jobs.length) labels.push(`${formatCount(running - jobs.length)} that your token may not read`);
+  if (running > jobs.length) {
+    labels.push(`${formatCount(running - jobs.length)} on topics that your token may not read`);
+  }
   const heartbeat = lease === undefined
     ? "connected"
     : `${formatRelativeTime(lease.renewed, now)}, lease ends ${formatRelativeTime(lease.expires, now)}`;

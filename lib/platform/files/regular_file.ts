@@ -54,7 +54,7 @@ function retryWhileReplaced<Result>(attempt: () => Result | undefined): Result {
     const result = attempt();
     if (result !== undefined) return result;
   }
-  throw new Error("it is replaced again and again");
+  throw new Error("another process keeps replacing the file; stop that process, or retry");
 }
 
 /**

@@ -194,7 +194,7 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
         users.push(owner);
         exposedPath ??= path;
         if (isPublic && owner !== parentOwner && owner !== caller.sudoUid) {
-          const reason = `${path} belongs to the user ${owner}, and any user can take a name in ${parent}`;
+          const reason = `${path} belongs to the user ${owner}, and any user can create files in ${parent}`;
           throw new UntrustedPathError(reason, "choose another path", pathToTrust);
         }
       }
@@ -208,8 +208,8 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
       }
       // Otherwise, the link's owner would choose what is trusted, such as the root directory.
       if (isTrusted && isForeignLink && !isTrustedPath([resolved.path, ...remaining].join("/") || "/")) {
-        const reason = `${path} belongs to the user ${owner}, and is a symbolic link that leaves the trusted paths`;
-        throw new UntrustedPathError(reason, "name its target, and trust that");
+        const reason = `${path} belongs to the user ${owner}, and is a symbolic link to an untrusted path`;
+        throw new UntrustedPathError(reason, "name its target, and add the target to OLLIE_TRUSTED_PATHS");
       }
       ({ path, info, users } = resolved);
     }
@@ -233,7 +233,11 @@ export function checkPath(userPath: string, use: PathUse = "write"): InspectedPa
   const reason = `other users can change ${exposedPath}`;
   if (use === "run") throw new UntrustedPathError(reason, "make it yours alone with chown and chmod go-w", exposedPath);
   if (caller.isConfined || !hasPermission("write", userPath) || findUserId(path) !== 0) return inspected;
-  throw new UntrustedPathError(`${reason}, and Landlock does not confine root`, "use sudo -u USER", exposedPath);
+  throw new UntrustedPathError(
+    `${reason}, and no Landlock sandbox keeps them from redirecting root's writes`,
+    "use sudo -u USER",
+    exposedPath,
+  );
 }
 
 /**

@@ -123,7 +123,7 @@ function applyPermissions(path: string, created: FileInfo, permissions: Permissi
 
 function checkOwner(file: FileInfo, { uid, gid }: Permissions): void {
   if (file.uid === uid && file.gid === gid) return;
-  const reason = `it must keep the owner ${uid} and the group ${gid}; run this as that user`;
+  const reason = `the new file must keep the owner ${uid} and the Unix group ${gid}; run this as that user`;
   throw createSystemError("PermissionDenied", reason);
 }
 

@@ -33,7 +33,7 @@ export interface Acceptor<Connection> {
 }
 
 /** The reason for closing a connection to make room for another. */
-export const EVICTION_REASON = "there are too many connections, and this one had kept the server waiting longest";
+export const EVICTION_REASON = "there are too many connections, and the server had waited longest for this client";
 
 /** Formats the log message of a server that is full. */
 export function formatConnectionRefusal(count: number): string {

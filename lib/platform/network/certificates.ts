@@ -21,7 +21,7 @@ const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: s
   ],
   [
     /BadSignature|CERT_SIGNATURE_FAILURE/,
-    "its certificate is not signed by the trusted issuer of that name; give the issuer's present certificate with " +
+    "its certificate names a trusted issuer, but another key signed it; give the issuer's present certificate with " +
     "--ca FILE (in a program, the option ca)",
   ],
   [

@@ -105,7 +105,7 @@ export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; cl
    */
   useCertificate(certificate: Certificate): void {
     if (this.#isClosed) throw new Error("the server is closed");
-    if (!("cert" in this.#options)) throw new Error("the server was started without one");
+    if (!("cert" in this.#options)) throw new Error("the server was started without TLS");
     if (!canSharePort) throw new Error("Deno can change the certificate of a server only with --unstable-net");
     this.#replace({ ...this.#options, ...certificate });
   }

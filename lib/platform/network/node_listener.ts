@@ -38,7 +38,7 @@ export async function listenOnNode({ hostname, port, tls, reusePort }: ListenOpt
       return adaptNodeSocket(new TLSSocket(socket, { isServer: true, secureContext }));
     },
     useCertificate(certificate: Certificate) {
-      if (secureContext === undefined) throw new Error("the server was started without one");
+      if (secureContext === undefined) throw new Error("the server was started without TLS");
       secureContext = createSecureContext(certificate);
     },
     close: () => void server.close(),

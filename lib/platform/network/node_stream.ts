@@ -131,7 +131,7 @@ export class NodeStream extends Duplex {
         if (chunk.length > LARGE_CHUNK_BYTES) {
           this.#reservation = {
             memory: chunk.buffer,
-            owner: { drop: () => this.dropConnection("the client reads too slowly, and others need the memory") },
+            owner: { drop: () => this.dropConnection("the client reads too slowly, and the send buffers are full") },
           };
           this.#sendBudget?.reserve(this.#reservation.memory, chunk.length, this.#reservation.owner);
         }

@@ -226,8 +226,8 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
   const target = formatUrlHostPort(url);
   const bypass = `or add ${url.hostname} to NO_PROXY`;
   if (proxy.url === undefined) {
-    return `${variable} is not the URL of a proxy; write http://HOST:PORT, with https or socks5 for such a proxy, ` +
-      `and %-encode its login, ${bypass}`;
+    return `${variable} is not the URL of a proxy; write http://HOST:PORT (or https:// or socks5://), ` +
+      `with any login %-encoded, ${bypass}`;
   }
   if (/answered 40[17]|proxy authentication required|auth failure|auth methods/i.test(causes)) {
     return `${name} requires a login, or does not accept this one; write USER:PASSWORD@ before its host`;
@@ -258,6 +258,6 @@ export function explainHiddenProxyError(url: URL, error: unknown): string | unde
   const isReadable = canReadProxyVariables();
   if (isReadable || !(UNREACHABLE_PATTERN.test(formatCauseChain(error)) || isProxyRefusal(error))) return undefined;
   const cause = formatRootCause(error);
-  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${cause}); ` +
+  return `no answer comes from the server, or from the proxy if a variable such as HTTP_PROXY is set (${cause}); ` +
     `start the server, or add ${url.hostname} to NO_PROXY`;
 }

@@ -10,7 +10,7 @@ export function errorMessage(thrown: unknown): string {
   return tryOrUndefined(() => {
     const hasMessage = typeof thrown === "object" && thrown !== null && "message" in thrown;
     return String(hasMessage ? thrown.message : thrown);
-  }) ?? "an object without a text";
+  }) ?? "a thrown object that cannot be converted to a string";
 }
 
 /** Whether a value is an error. Under Jest, those of Node's modules are instances of another `Error`. */
@@ -185,7 +185,7 @@ export function explainPermissionError(message: string, directory?: string): str
   const [matched, kind, resource] = PERMISSION_ERROR_PATTERN.exec(message) ?? [];
   if (matched === undefined) return undefined;
   if (kind === "all") {
-    return "Deno lets no program into /dev, /proc and /sys unless it holds every permission: use another directory";
+    return "Deno allows access to /dev, /proc and /sys only with --allow-all: use another directory";
   }
   return formatMissingPermission(kind, resource, directory);
 }

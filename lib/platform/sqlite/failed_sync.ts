@@ -160,7 +160,7 @@ function replaceWithCopy(path: string): void {
     const permissions = copyPermissions(original.statSync());
     using copy = createFile(temporary, "", permissions);
     if (distinguishesGroup(permissions.mode) && copy.statSync().gid !== permissions.gid) {
-      throw createSystemError("PermissionDenied", `it must keep the group ${permissions.gid}`);
+      throw createSystemError("PermissionDenied", `the recovered file must keep the Unix group ${permissions.gid}`);
     }
     const buffer = new Uint8Array(COPY_CHUNK_BYTES);
     for (let bytes; (bytes = original.readSync(buffer));) writeAllSync(copy, buffer.subarray(0, bytes));

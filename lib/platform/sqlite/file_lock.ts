@@ -76,7 +76,9 @@ export class FileLock implements Disposable {
   }
 
   #createForeignFileError(): Error {
-    return new Error(`another program has changed the lock file ${this.#path}, or given it a journal; remove both`);
+    return new Error(
+      `another program has changed the lock file ${this.#path}, or created its -journal file; remove both files`,
+    );
   }
 }
 

@@ -17,9 +17,9 @@ export class ReplacedFilesError extends Error {
   constructor(lost: "database" | "wal") {
     super(
       lost === "wal"
-        ? "its write-ahead log was removed or replaced while it was open, so its last events may be lost; the likely " +
-          "cause is that this process has also opened the file by other means, such as better-sqlite3 or a copy; " +
-          "query it with node:sqlite or from another process, and start this program again"
+        ? "its write-ahead log was removed or replaced while it was open, so its last events may be lost; this " +
+          "process has probably also opened the file by other means, as with better-sqlite3 or to copy it; " +
+          "open the file only with node:sqlite or from another process, and start this program again"
         : "its files were removed or replaced while they were open; start this program again",
     );
   }

@@ -78,7 +78,9 @@ export class CronSchedule {
   #findNextMatch(after: number): number {
     const match = this.#cron.nextRun(new Date(after));
     if (match !== null) return match.getTime();
-    throw new RangeError(`${JSON.stringify(this.#cron.getPattern())} never occurs; name a day that its month has`);
+    throw new RangeError(
+      `${JSON.stringify(this.#cron.getPattern())} never occurs; name a day that exists in that month`,
+    );
   }
 
   /** Returns the first instant at which the wall clock shows a time, or has jumped over it. */

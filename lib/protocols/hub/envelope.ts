@@ -188,7 +188,7 @@ function parseRef(ref: unknown): unknown {
   const text = stringifyJson(ref);
   if (text.length > MAX_REF_CHARACTERS) throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
   if (!isPortableJson(text)) {
-    throw new EnvelopeError('"ref" is JSON that strict parsers refuse; use a number or a text');
+    throw new EnvelopeError('"ref" has deep nesting, a huge number or a lone surrogate; use a small number or a text');
   }
   const value = ref instanceof JsonText ? parseJson(text) : ref;
   if (typeof value !== "object" || value === null) return value;

@@ -51,7 +51,7 @@ export function toBusTopic(name: string): string {
   }
   // With its dot encoded, `direct:ann.lee` would reach a client that has signed up as `ann%2Elee`.
   if (DIRECT_TOPIC.test(name) && name.includes(".")) {
-    throw new MqttError(Reason.topicNameInvalid, `the private topic ${JSON.stringify(name)} has a dot; write it as /`);
+    throw new MqttError(Reason.topicNameInvalid, `the direct topic ${JSON.stringify(name)} has a dot; write / instead`);
   }
   return name.split("/").map(encodeLevel).join(".");
 }

@@ -142,7 +142,7 @@ class Decoder {
     const offset = this.#offset;
     if (bytes > this.#end - offset) {
       throw new FrameError(
-        `a field of ${bytes} bytes reaches beyond its frame, of which ${this.remainingBytes} are left`,
+        `a field of ${bytes} bytes reaches beyond its frame, which has ${this.remainingBytes} bytes left`,
       );
     }
     this.#offset = offset + bytes;
@@ -196,7 +196,9 @@ class Decoder {
   /** Decodes a list. First checks that the frame has room for it, if each element takes at least `bytes`. */
   #readList<Element>(bytes: number, element: () => Element): Element[] {
     const length = this.u16();
-    if (length * bytes > this.remainingBytes) throw new FrameError(`a list of ${length} reaches beyond its frame`);
+    if (length * bytes > this.remainingBytes) {
+      throw new FrameError(`a list of ${length} items reaches beyond its frame`);
+    }
     return Array.from({ length }, element);
   }
 

@@ -50,7 +50,9 @@ function createSecret(label: string, bytes: Uint8Array, declared?: string): Shar
   const weakest = declared ?? "HS256";
   const minBytes = MIN_SECRET_BYTES.get(weakest);
   if (minBytes === undefined) {
-    throw new TokensError(`cannot use ${label}: a secret does not sign with ${weakest}; use HS256, HS384 or HS512`);
+    throw new TokensError(
+      `cannot use ${label}: ${weakest} is not an algorithm for a shared secret; use HS256, HS384 or HS512`,
+    );
   }
   if (bytes.length < minBytes) {
     throw new TokensError(

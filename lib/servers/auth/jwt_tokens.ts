@@ -145,7 +145,9 @@ function parseClaims(payload: JWTPayload, { audience, issuer, claim, reservedNam
   if (typeof sub !== "string" || sub.length > MAX_NAME_LENGTH || !NAME_PATTERN.test(sub)) {
     throw new TokensError(`the claim "sub" must be a string of 1 to ${MAX_NAME_LENGTH} characters without white space`);
   }
-  if (reservedNames?.has(sub)) throw new TokensError('the claim "sub" names a client of --tokens; rename one of them');
+  if (reservedNames?.has(sub)) {
+    throw new TokensError('the claim "sub" names a user of the --tokens file; rename one of the two users');
+  }
   return new Access({ name: sub, expires: exp * 1000, ...parsePermissions(readPermissions(payload, claim)) });
 }
 
@@ -159,7 +161,7 @@ function checkTimes(nbf: number, exp: number): void {
   }
   const now = Date.now() / 1000;
   const remedy = "compare the clocks of the issuer and the hub";
-  if (exp <= now) throw new TokensError(`it has expired; if it is new, ${remedy}`);
+  if (exp <= now) throw new TokensError(`it has expired; if it was just issued, ${remedy}`);
   if (nbf > now + MAX_CLOCK_LEAD_SECONDS) {
     throw new TokensError(`the claim "nbf" is ${Math.ceil(nbf - now)} s in the future; ${remedy}`);
   }

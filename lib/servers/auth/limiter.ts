@@ -111,7 +111,7 @@ export class ClientLimiter {
     const [word, unit] = LIMITS[limit];
     const reason = `${JSON.stringify(name)} is limited to ${value} ${unit}`;
     this.#hits.set(word, (this.#hits.get(word) ?? 0) + 1);
-    this.#log(word, `${reason}, and wants more; --limit ${word}=N changes that`);
+    this.#log(word, `${reason}, and has reached that limit; --limit ${word}=N changes it`);
     return `${reason}; ${remedy}, or ask the operator for a higher --limit ${word}=N`;
   }
 

@@ -62,7 +62,7 @@ export class OriginPolicy {
     }
     const { protocol, host, hostname } = url;
     if (this.#loopback && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
-      return `this hub is not ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
+      return `this hub refuses the Host ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
         `start the hub with --allow-origin https://${host}, and with --tokens FILE to keep strangers out`;
     }
     if (this.#addressesOnly && !isIpLiteral(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {

@@ -149,7 +149,8 @@ export function createTooLargeError(maxBytes: number): HttpError {
 }
 
 async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
-  const createBudgetError = () => createOverloadError("too much is being received at once: send it again later");
+  const createBudgetError = () =>
+    createOverloadError("the server has no memory left for partly received messages; retry later");
   const createTruncationError = () => new HttpError(400, "the connection closed before the end of the body");
   const length = Number(request.headers.get("content-length") ?? NaN);
   if (length > maxBytes) throw createTooLargeError(maxBytes);

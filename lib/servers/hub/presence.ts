@@ -154,5 +154,5 @@ function toMember({ id, name = ANONYMOUS }: PresenceSession): PresenceMember {
 function findRefusal({ visitor }: PresenceSession, topic: string): string | undefined {
   if (visitor.maySubscribe(topic)) return undefined;
   const reason = "this needs the permission to subscribe to it";
-  return `${formatClientName(visitor)} may not enter ${JSON.stringify(topic)}: ${reason}`;
+  return `${formatClientName(visitor)} may not enter the presence list of ${JSON.stringify(topic)}: ${reason}`;
 }

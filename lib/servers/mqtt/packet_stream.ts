@@ -74,7 +74,7 @@ export class PacketStream {
 
   /** @param drop closes the connection, for a reason */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
-    this.#memoryOwner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
+    this.#memoryOwner = { drop: () => drop("the server has no memory left for partly received or unsent packets") };
     this.#stream = stream;
     this.#input = new ReadBuffer(stream);
     this.memory = options.preAuthMemory;
@@ -154,7 +154,10 @@ export class PacketStream {
    */
   #reserveMemory(bytes: number): void {
     if (!this.memory.reserve(this.#memoryOwner, bytes)) {
-      throw new MqttError(Reason.quotaExceeded, "this server receives too much at once; retry later");
+      throw new MqttError(
+        Reason.quotaExceeded,
+        "the server has no memory left for partly received packets; retry later",
+      );
     }
   }
 

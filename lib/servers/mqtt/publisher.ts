@@ -111,12 +111,12 @@ export class MqttPublisher {
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
     const earlier = qos === 2 ? session.awaitingPubrel.get(id) : undefined;
     if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
-      throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
+      throw new MqttError(Reason.receiveMaximumExceeded, `${RECEIVE_MAXIMUM} QoS 2 messages still await a PUBREL`);
     }
     const bytes = estimateMessageBytes(packet);
     if (bytes > LARGE_MESSAGE_BYTES && inbound.bytes + bytes > inbound.maxBytes) {
       inbound.onFull();
-      throw new MqttError(Reason.quotaExceeded, "too many large messages wait until the bus takes them; retry later");
+      throw new MqttError(Reason.quotaExceeded, "too many large messages are queued for the bus; retry later");
     }
     let publishing = earlier;
     if (publishing === undefined) {

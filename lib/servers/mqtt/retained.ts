@@ -147,7 +147,8 @@ export class RetainedSender implements Sender {
 
   #sendWithBackpressure(event: RawEvent, routes: readonly Route[]): Promise<void> {
     const { host: { waiting }, fail } = this.#client;
-    const reason = "this subscriber read too slowly: too many long events wait for clients; read faster";
+    const reason =
+      "this subscriber read too slowly: the server has no memory left for unsent large events; read faster";
     const owner = { drop: () => fail(new SlowConsumerError(reason)) };
     return new Promise((resolve) => {
       this.#retry = () => {

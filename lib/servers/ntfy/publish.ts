@@ -154,7 +154,7 @@ function refuseUnsupported(parameters: Parameters): void {
   if (has("cache") && !parameters.isEnabled("cache")) {
     throw new HttpError(
       400,
-      formatUnsupported("uncached messages", "leave out Cache, or serve mem:, which stores nothing"),
+      formatUnsupported("uncached messages", "leave out the Cache header, or serve a mem: bus, which stores nothing"),
     );
   }
 }
@@ -173,7 +173,7 @@ function buildPayload(parameters: Parameters, body: Uint8Array): Uint8Array {
   const text = body.length > 0 ? tryDecodeUtf8(body)?.trim() : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
   if (text === undefined) {
     if (attach === undefined) throw createUploadError("a body that is not UTF-8");
-    throw new NtfyError("text", "cannot publish: the body is not UTF-8; send text with Attach");
+    throw new NtfyError("text", "cannot publish: the body is not UTF-8; with the Attach header, the body must be text");
   }
   if (text !== "" || attach === undefined) return utf8.encode(text || DEFAULT_TEXT);
   return utf8.encode(`You received a file: ${parameters.get("filename") ?? extractFileName(attach)}`);

@@ -42,7 +42,7 @@ export function parseDelay(text: string): string {
   if (due !== undefined && due >= formatEpochMs(now - 1000)) return due;
   throw new NtfyError(
     "delay",
-    `cannot delay the message until ${JSON.stringify(text)}: this server does not read that as a time to come; ` +
+    `cannot delay the message until ${JSON.stringify(text)}: this server does not recognize that as a future time; ` +
       'write seconds since 1970, or a time such as "30m", "2 days", "8:30pm" or "tomorrow, 10am"',
   );
 }

@@ -80,7 +80,7 @@ export class FilterQuota {
       }
       if (limit === "user") {
         const message = `the connections of a user may have ${owner.user?.maxFilters} filters together`;
-        this.#log("user", `refused a subscription: ${message}; for more, raise --limit connections`);
+        this.#log("user", `refused a subscription: ${message}; this limit grows with --limit connections`);
         return { isTemporary: true, message };
       }
     }

@@ -9,7 +9,7 @@ import { formatPublicError } from "../../platform/errors/public_error.ts";
 
 /** The reason that replaces the error of an unreadable event, which would name the event. */
 export const REDACTED_UNREADABLE_REASON =
-  "an event was passed by, since it cannot be read; the operator of this hub can find out why";
+  "an event was skipped, since it cannot be read; the operator of this hub can find out why";
 
 /** A gap, as a `__gap` reports it. */
 export interface GapReport {

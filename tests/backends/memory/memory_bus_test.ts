@@ -92,7 +92,7 @@ Deno.test("if all subscribers together have too many queued events, only the slo
   assert(failures.length >= 100 - 17 && failures.length < 100, `${failures.length} of 100 have lost their events`);
   for (const error of failures) {
     assert(error instanceof SlowConsumerError);
-    assert.match(error.message, /all subscribers together .* missed 1 event/);
+    assert.match(error.message, /all subscribers' queues is full .* missed 1 event/);
   }
   assert.equal((await small.next()).value?.text(), "kept");
 });

@@ -66,7 +66,7 @@ Deno.test("a request that the server refuses rejects, and the connection continu
     new NinepError("No such file or directory", 0, { code: "not-found" }),
   );
   await assert.rejects(client.open("event/event", "read"), /No such file or directory|Not a directory/);
-  await assert.rejects(client.open("event", "write"), /publish into pub/);
+  await assert.rejects(client.open("event", "write"), /to publish, write to "pub"/);
   assert.equal(served.server.fids, 1);
   const names = (await client.list("/")).map(({ name }) => name);
   assert.deepEqual(names, FILE_NAMES);

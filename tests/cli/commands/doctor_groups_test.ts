@@ -56,6 +56,6 @@ for (const store of ["dir:", "sqlite:"]) {
       /^the group g has 1 dead job, .*: run ollie jobs retry -g g BUS,/,
     );
     await bus.publish("b", "");
-    assert.match(await listFindings(bus, 3_600_000), /no worker has its filter b\b.*remove-filter/);
+    assert.match(await listFindings(bus, 3_600_000), /no worker has the group's filter b\b.*remove-filter/);
   });
 }

@@ -184,10 +184,13 @@ Deno.test("ollie pub refuses contradictory options", async () => {
     const [args, reason] of [
       [["--header", "a"], '--header takes NAME=VALUE, not "a"'],
       [["--header", "=a"], '--header takes NAME=VALUE, not "=a"'],
-      [["--key="], "--key needs a text that names the event"],
-      [["-l", "--key", "1"], "--key names one event, but each line is an event"],
-      [["--json", "--key", "1"], "--key names one event, but each line is an event"],
-      [["--json", "-l"], "--lines and --json do not go together: a line is a payload or an event"],
+      [["--key="], "--key is empty; pass a text that identifies the event, such as an order number"],
+      [["-l", "--key", "1"], "--key identifies one event, but --lines and --json publish one for each line"],
+      [["--json", "--key", "1"], "--key identifies one event, but --lines and --json publish one for each line"],
+      [
+        ["--json", "-l"],
+        "--lines and --json do not go together: --lines reads each line as a payload, --json as a whole event",
+      ],
       [["--json", "-d", "1"], "--data and --json do not go together: --json reads standard input"],
       [["--json", "--header", "a=b"], '--header does not go with --json: each line has its "headers"'],
       [["--json", "/nowhere", "n"], 'a TOPIC does not go with --json: each line has its "topic"'],

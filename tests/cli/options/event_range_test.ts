@@ -64,7 +64,7 @@ Deno.test("contradictory options are refused with the reason", () => {
     [{ last: "2", since: PAST }, "--last and --since do not go together: events have one start"],
     [
       { retained: true, until: FUTURE },
-      "--retained and --until do not go together: --retained prints the last events that there are now",
+      "--retained and --until do not go together: --retained prints only the current event of each topic",
     ],
     [{ latest: true, after: "7" }, "--latest and --after do not go together: events have one start"],
     [
@@ -77,7 +77,7 @@ Deno.test("contradictory options are refused with the reason", () => {
     ],
     [
       { latest: true, until: PAST },
-      "--latest and --until do not go together: --latest prints the last events that there are now",
+      "--latest and --until do not go together: --latest prints only the current event of each topic",
     ],
     [{ last: "0" }, '--last takes a whole number from 1, not "0"'],
     [

@@ -53,10 +53,10 @@ Deno.test("a wrong template is refused, and the error lists the valid fields", (
     "{headers.}": "--format: there is no {headers.}; there are {id}, {time}, {topic}, {payload} and {headers.NAME}",
     "{constructor}":
       "--format: there is no {constructor}; there are {id}, {time}, {topic}, {payload} and {headers.NAME}",
-    "{topic": "--format: a { has no }; write \\{ for a brace",
-    "{a{topic}": "--format: a { has no }; write \\{ for a brace",
-    "{topic}\\x": "--format: there is no \\x; there are \\0, \\n, \\t, \\\\ and \\{",
-    "{topic}\\": "--format: there is no \\; there are \\0, \\n, \\t, \\\\ and \\{",
+    "{topic": '--format: a "{" has no closing "}"; write \\{ for a brace',
+    "{a{topic}": '--format: a "{" has no closing "}"; write \\{ for a brace',
+    "{topic}\\x": "--format: \\x is not an escape sequence; the valid ones are \\0, \\n, \\t, \\\\ and \\{",
+    "{topic}\\": "--format: \\ is not an escape sequence; the valid ones are \\0, \\n, \\t, \\\\ and \\{",
   };
   for (const [text, message] of Object.entries(mistakes)) {
     assert.throws(() => parseTemplate(text, "--format"), (error) => {

@@ -14,7 +14,7 @@ Deno.test("an event that cannot be delayed is refused", async () => {
   await using bus = new DirectoryBus(directory.path);
   await using memory = new MemoryBus({ maxQueueBytes: 100_000 });
   await assert.rejects(bus.publish("n", "", { due: "soon" }), /cannot publish "n" later: "soon" is not a time/);
-  await assert.rejects(bus.publish("n", "", { due: FAR, time: FAR }), /leave out one of due and time/);
+  await assert.rejects(bus.publish("n", "", { due: FAR, time: FAR }), /pass either "due" or "time"/);
   const schedule = (key: string) => memory.publish("n", "x".repeat(40_000), { due: FAR, key });
   for (const key of "abab") await schedule(key);
   await assert.rejects(schedule("c"), { code: "overloaded", message: /more than 100000 bytes/ });

@@ -179,7 +179,8 @@ Deno.test("a filter is refused when it has several wildcards and more than 12 pa
     checkFilter(filter);
   }
   for (const filter of [`${ten}*.a.*`, `*.*.${ten}>`, `*.${ten}n:*`, "a:b:c:d:e:f:g:h:i:j:k:*.*"]) {
-    const message = /has 13 parts between dots and colons, and with several \* only 12 are allowed: use one \*, or end/;
+    const message =
+      /has 13 parts between dots and colons, but a filter with more than one \* may have only 12: use one \*, or end/;
     assert.throws(() => checkFilter(filter), { name: "FilterError", message }, filter);
   }
 });

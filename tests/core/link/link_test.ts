@@ -58,7 +58,9 @@ Deno.test("a link copies no event that has been on its target, and logs one that
   const [event] = await take(events, 1);
   assert.equal(new TextDecoder().decode(event.payload), "new");
   assert.deepEqual(event.via, [other, await a.identity()]);
-  assert.deepEqual(running.log, ['the event "3" is not copied: it has been on 64 buses, the maximum']);
+  assert.deepEqual(running.log, [
+    'the event "3" is not copied: it has passed through 64 buses, the hop limit of links',
+  ]);
 });
 
 Deno.test("a link reports an event whose topic is a filter, and copies the next one", async () => {
@@ -320,5 +322,5 @@ Deno.test("a link with a cursor logs that it stops while its target is behind", 
   const closed = running.close();
   setTimeout(answer);
   await closed;
-  assert.deepEqual(log, ["stopped while the target bus was behind; the next run resumes at the cursor"]);
+  assert.deepEqual(log, ["stopped before the target bus had all events; the next run resumes at the cursor"]);
 });

@@ -70,7 +70,7 @@ test("a worker outlasts a handler that throws a value without a text", async (bu
     onError() {},
   });
   await worker.ready;
-  await assert.rejects(bus.request("n", "x"), /failed: an object without a text$/);
+  await assert.rejects(bus.request("n", "x"), /failed: a thrown object that cannot be converted to a string$/);
   await assert.rejects(bus.request("n", "x"), /failed: 404$/);
 });
 
@@ -93,7 +93,7 @@ test("the reason and the output of a job describe any value that its handler thr
     [new TypeError("fetch failed", { cause: refused }), /fetch failed.*: connect ECONNREFUSED/s],
     [new Error("no mail", { cause: new Response(null, { status: 503 }) }), /no mail.*: HTTP status 503/s],
     [Object.defineProperties(new Error("odd"), { cause: unreadable, stack: unreadable }), /odd/],
-    [revoked, /an object without a text/],
+    [revoked, /a thrown object that cannot be converted to a string/],
     [new TextEncoder().encode("no disk"), /no disk/],
     [new Error(`first\n${"x".repeat(1e6)}\nlast`), /first\nx+…x+\nlast/],
     [new Error("half \ud83d"), /half \ufffd/],

@@ -152,7 +152,11 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await page.keyboard.press("Enter");
     await says(page, "#groups .worker-count", "3");
     await page.locator("#groups button").click();
-    await says(page, "#workers tr:nth-child(1)", /^busy2image\.a \([^)]+\), 1 that your token may not readconnected/);
+    await says(
+      page,
+      "#workers tr:nth-child(1)",
+      /^busy2image\.a \([^)]+\), 1 on topics that your token may not readconnected/,
+    );
     await says(page, "#workers tr:nth-child(2)", /^spare0idleconnected/);
     await says(page, "#workers tr:nth-child(3)", /^ana curl1image\.a .*(now|ago), lease ends in \d+ min/);
     const workers = await (await fetch(`${hub.url}/work/resize/workers`, { headers })).json();

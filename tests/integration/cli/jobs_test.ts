@@ -98,9 +98,9 @@ Deno.test("ollie jobs shows a dead job on NATS, and reports that NATS keeps no o
   await (await takeJob(bus.work("g", ">"))).fail("no disk");
   assert.match(
     await jobs("show", server.url()),
-    /^reason +no disk\npayload +the payload\nattempts +\(not kept: NATS keeps none, .*\)$/m,
+    /^reason +no disk\npayload +the payload\nattempts +\(not kept: NATS stores no attempts, .*\)$/m,
   );
   const { code, stderr } = await ollie(["jobs", "logs", "-f", server.url(), id]);
   assert.equal(code, 1);
-  assert.match(stderr, /^ollie jobs: cannot print the output of .*: NATS keeps none, /);
+  assert.match(stderr, /^ollie jobs: cannot print the output of .*: NATS stores no output, /);
 });

@@ -50,7 +50,7 @@ globalThis.addEventListener("unload", () => made[Symbol.dispose]());
 /** The certificate of the server, the trusted one, and the explanation. */
 const FAULTS: readonly (readonly [server: string, trusted: string, explanation: RegExp])[] = [
   ["good", "own-ca", /its certificate is self-signed, or its issuer is unknown; to trust it, .* --ca FILE/],
-  ["good", "older-ca", /its certificate is not signed by the trusted issuer of that name; give/],
+  ["good", "older-ca", /its certificate names a trusted issuer, but another key signed it; give/],
   ["expired", "ca", /its certificate has expired; renew it/],
   ["elsewhere", "ca", /its certificate is for another host \(hub\.example(,| or) 192\.0\.2\.1\); use that name/],
   ["nameless", "ca", /its certificate names no host in subjectAltName; give .* -addext subjectAltName=DNS:HOST/],

@@ -29,7 +29,7 @@ Deno.test("a topic name of MQTT converts to a topic and back", () => {
 });
 
 Deno.test("a private topic with a dot is refused, since it would reach another name", () => {
-  assert.throws(() => toBusTopic("direct:ann.lee"), /the private topic "direct:ann.lee" has a dot; write it as \//);
+  assert.throws(() => toBusTopic("direct:ann.lee"), /the direct topic "direct:ann.lee" has a dot; write \/ instead/);
 });
 
 Deno.test("each topic name has a topic of its own", async () => {
@@ -97,5 +97,5 @@ Deno.test("invalid topic names and filters are refused", () => {
 
 Deno.test("a topic filter is refused when it has several wildcards and more than 12 levels", () => {
   assert.equal(toBusFilters(`${"+/".repeat(11)}#`).filters.length, 2);
-  assert.throws(() => toBusFilters(`${"+/".repeat(12)}#`), /only 12 are allowed/);
+  assert.throws(() => toBusFilters(`${"+/".repeat(12)}#`), /may have only 12:/);
 });

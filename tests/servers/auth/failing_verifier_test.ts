@@ -15,7 +15,7 @@ const FAILURES: Record<string, readonly [thrown: unknown, logged: RegExp]> = {
   error: [new Error("no table users"), /no table users/],
   object: [{ code: "22P02", message: "invalid uuid" }, /invalid uuid/],
   text: ["no database", /no database/],
-  bare: [Object.create(null), /without a text/],
+  bare: [Object.create(null), /cannot be converted to a string/],
   nothing: [undefined, /undefined/],
 };
 

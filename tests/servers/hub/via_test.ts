@@ -109,8 +109,8 @@ Deno.test("a hub accepts via if the token allows it, or without tokens if only t
       const who = token !== undefined ? "bob" : "a client without a token";
       assert.deepEqual(payload, {
         reason:
-          `cannot publish "n" with "via": ${who} is not a link; the operator of this hub can add the word link to ` +
-          "its token",
+          `cannot publish "n" with "via": ${who} lacks the permission "link"; the operator of this hub can add it to ` +
+          "the token",
         code: "forbidden",
         topic: "n",
         ref: 1,

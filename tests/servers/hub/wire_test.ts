@@ -364,7 +364,7 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"__subscribe","payload":{"topic":["a","b..c"]}}', /has an empty segment/, "b..c"],
   [
     '{"type":"__subscribe","payload":{"topic":"a.b.c.d.e.f.g.h.i.j.k.*.*"}}',
-    /only 12 are allowed/,
+    /may have only 12:/,
     "a.b.c.d.e.f.g.h.i.j.k.*.*",
   ],
   ['{"type":"__unsubscribe","payload":{"topic":"a.>.b"}}', /has > before its end/, "a.>.b"],
@@ -373,7 +373,7 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"__subscribe","payload":{"topic":"a","replay":"1"}}', NOT_A_REPLAY, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","replay":true}}', NOT_A_REPLAY, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":7}}', /"after" takes a position or the id of an event/, "a"],
-  ['{"type":"__subscribe","payload":{"topic":"a","replay":"retained","until":"1h"}}', /not go with an end time/, "a"],
+  ['{"type":"__subscribe","payload":{"topic":"a","replay":"retained","until":"1h"}}', /not for an end time/, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":"1","replay":1}}', /both say where to begin/, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":"1"},"ref":2}', /keeps no events/, "a", 2],
   ['{"type":"__subscribe","payload":{"topic":"a","replay":"all"}}', /keeps no events/, "a"],

@@ -256,7 +256,7 @@ Deno.test("a server without a certificate refuses a new one", async () => {
   await using served = await serveDirectory();
   assert.throws(() => served.changeCertificate({ cert: "", key: "" }), {
     name: "BusError",
-    message: "cannot use the new certificate: the server was started without one",
+    message: "cannot use the new certificate: the server was started without TLS",
   });
 });
 

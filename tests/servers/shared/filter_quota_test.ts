@@ -50,7 +50,7 @@ Deno.test("the clients of a user share its limit, unless there is only one", () 
   const first = connect(user);
   assert.deepEqual([first.subscribe(90), first.subscribe(90)], [undefined, undefined]);
   assert.equal(connect(user).subscribe(20), "the connections of a user may have 100 filters together");
-  assert.match(log.join(), /raise --limit connections$/);
+  assert.match(log.join(), /grows with --limit connections$/);
   assert.equal(connect({ maxFilters: 100 }).subscribe(100), undefined);
 });
 

@@ -90,7 +90,7 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["link -t a.+ ./bus ./other", "write 'a.*'"],
   ["work -g g -t /a/# ./bus -- cat", "write '%.a.>'"],
   ["token add tokens bob --sub color/#", "write 'color.>'"],
-  ["events -t color* ./bus", "* is not a wildcard: it is one only as a whole segment"],
+  ["events -t color* ./bus", "* is not a wildcard: a wildcard must be a whole segment"],
 
   ["jobs status", "ACTION must be list, show, logs, cancel, retry, drop, pause, resume, remove-filter or delete"],
   ["later rm ./bus 1", "ACTION must be list or cancel"],

@@ -69,7 +69,7 @@ Deno.test("ollie sub says on a terminal that it waits, and that -m follows", asy
   ]);
   assert.equal(
     await terminal.stdout.next(),
-    `ollie sub: waiting for the first event on ${directory.path}; -m prints all, and follows new ones\r`,
+    `ollie sub: waiting for the first event on ${directory.path}; -m prints all events, and waits for new ones\r`,
   );
   await bus.publish("size", "big");
   assert.deepEqual(await terminal.stdout.rest(), ["big\r"]);
@@ -80,7 +80,7 @@ Deno.test("ollie sub names -m after a stored event, unless its output goes to a 
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
   const env = { BUS: directory.path };
-  assert.match(await onTerminal('sub "$BUS"', env), /^ollie sub: .*; -m prints all, and follows new ones$/m);
+  assert.match(await onTerminal('sub "$BUS"', env), /^ollie sub: .*; -m prints all events, and waits for new ones$/m);
   assert.equal(await onTerminal('sub "$BUS" | cat', env), "red");
 });
 
@@ -203,7 +203,7 @@ for (const scheme of ["", "sqlite:"]) {
       }
       assert.match(
         await onTerminal('pub --at 2999-12-24T18:00 -d later "$BUS"', env),
-        /^ollie pub: the event is due at 2999-12-24T18:00:00\+00:00, but only a running ollie publishes it; .*ollie tick/,
+        /^ollie pub: the event is due at 2999-12-24T18:00:00\+00:00, but an ollie process must run then to publish it; .*ollie tick/,
       );
     }
   });

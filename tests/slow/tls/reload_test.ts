@@ -24,7 +24,7 @@ for (const transport of ["deno", "ws"]) {
     hub.running.signal("SIGHUP");
     assert.match(
       await hub.running.stderr.next() ?? "",
-      /^ollie hub: cannot use the new certificate: .+; the server keeps the old contents$/,
+      /^ollie hub: cannot use the new certificate: .+; the server keeps using the file's previous contents$/,
     );
     assert.equal(await getOverTls(hub.port, before), "ok\n");
 
@@ -62,7 +62,7 @@ for (const protocol of ["mqtt", "ntfy"] as const) {
     running.signal("SIGHUP");
     assert.match(
       await running.stderr.next() ?? "",
-      /: cannot use the new certificate: .+; the server keeps the old contents$/,
+      /: cannot use the new certificate: .+; the server keeps using the file's previous contents$/,
     );
     await shakeHands(before);
 

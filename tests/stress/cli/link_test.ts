@@ -181,7 +181,7 @@ Deno.test("a link whose token does not allow links loses no event, and continues
     } else {
       assert.match(
         await link.stderr.next() ?? "",
-        /: cannot publish "n" with "via": carol is not a link; the operator .*; retrying until it works$/,
+        /: cannot publish "n" with "via": carol lacks the permission "link"; the operator .*; retrying until it works$/,
       );
       assert.deepEqual(listNames(b), []);
     }

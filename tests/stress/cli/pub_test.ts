@@ -11,8 +11,8 @@ Deno.test("payloads of 0 bytes and of 64 MiB arrive to the byte", async () => {
   const { code, stderr } = await ollie(["pub", bus, "large"], { stdin: large });
   assert.deepEqual([code, stderr], [
     0,
-    "ollie pub: published 67108864 bytes, but only ollie sub -f raw on this directory prints them: " +
-    "everything else accepts at most 10485760\n",
+    "ollie pub: published 67108864 bytes, but only ollie sub -f raw on this directory prints the event: " +
+    "other readers accept at most 10485760\n",
   ]);
   assert.equal((await ollie(["pub", bus, "none"], { stdin: "" })).code, 0);
   const got = await ollie(["sub", "-e", "large", bus]);

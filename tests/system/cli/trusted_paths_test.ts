@@ -5,7 +5,7 @@ import { shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const TAKEN = /belongs to the user 61003.* OLLIE_TRUSTED_PATHS=\S+\/(tmp|open)\/\w+ /;
-const LEAVES_TRUST = /belongs to the user 61003, and is a symbolic link that leaves the trusted paths/;
+const LEAVES_TRUST = /belongs to the user 61003, and is a symbolic link to an untrusted path/;
 
 /** The user 61003 takes the name `late` just before its victim opens it, or creates it. With $WITHDRAW, it then goes. */
 const RACE_SOURCE = `

@@ -153,7 +153,7 @@ function checkIdentity(path: string): Finding | undefined {
  * elsewhere.
  */
 function checkSymlinkSafety(path: string): Finding {
-  if (isTrustedPath(path)) return ok("links", "OLLIE_TRUSTED_PATHS trusts each user who can change the bus");
+  if (isTrustedPath(path)) return ok("links", "OLLIE_TRUSTED_PATHS lists the bus, so this check is skipped");
   const mode = Deno.statSync(path).mode ?? 0;
   if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY_BIT) === 0) {
     return problem(
@@ -192,12 +192,12 @@ async function checkIndex(path: string): Promise<Finding> {
       return note(
         "index",
         `it was damaged, and has been built anew with ${result.events} events`,
-        "expect each cursor to receive the stored events once more",
+        "expect each subscriber with a cursor to receive the stored events once more",
       );
     case "private":
       return note(
         "index",
-        "you cannot use the shared one, so each of your readers lists all events first",
+        "you cannot use the shared index, so each of your readers lists all events first",
         "on a local disk, run ollie as a user who may write to the directory",
       );
     case "unusable":
@@ -232,7 +232,7 @@ async function checkSize(path: string): Promise<Finding | undefined> {
   if (count < LARGE_DIRECTORY_FILES) return undefined;
   return note(
     "size",
-    `unless a subscriber or a server runs, each new event makes the next reader list all ${count} files`,
+    `with no subscriber or server to update the index, a reader must list all ${count} files after each new event`,
     LARGE_DIRECTORY_REMEDY,
   );
 }
@@ -276,7 +276,7 @@ async function checkClock(path: string): Promise<Finding> {
     return problem(
       "clock",
       `events are dated in the future: ${futureEvents}, by up to ${formatDuration(maxSkewMs)}`,
-      "set the clocks of all publishers by NTP, and this one, which may be behind",
+      "set the clocks of all publishers by NTP; also check this machine's clock, which may be behind",
     );
   }
   const writtenAt = ignoreNotFound(() => Deno.lstatSync(`${path}/events/${newest.name}`))?.mtime?.getTime() ?? 0;
@@ -285,7 +285,7 @@ async function checkClock(path: string): Promise<Finding> {
   return note(
     "clock",
     `the newest event was written ${formatDuration(writtenAt - newest.at)} after its date`,
-    "unless it was copied, the clock of its publisher is behind: set it by NTP",
+    "unless the event was copied, the clock of its publisher is behind: set that clock by NTP",
   );
 }
 
@@ -310,14 +310,16 @@ function checkFileSystem(path: string, { fileSystem }: SystemFacts): Finding | u
     if (ignoreNotFound(() => Deno.lstatSync(marker))) return ok("disk", `${marker} declares ${fileSystem} local`);
     return note(
       "disk",
-      `on ${fileSystem}, events arrive up to a second late, and machines cannot share keys, schedules or work groups`,
+      `on ${fileSystem}, events arrive up to a second late, ` +
+        `and machines cannot share idempotency keys, schedules or work groups`,
       `run ollie hub where the disk is; if only this machine uses the files, create ${marker}`,
     );
   }
   if (/^(?:overlay|aufs)/.test(fileSystem)) {
     return note(
       "disk",
-      `${fileSystem} is the disk of a container: events are lost with it, and those from outside may arrive late`,
+      `${fileSystem} is the disk of a container: removing the container deletes the events, ` +
+        "and events published outside it may arrive late",
       "mount a volume there",
     );
   }

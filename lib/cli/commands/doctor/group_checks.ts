@@ -47,8 +47,9 @@ function checkBacklog(
   const ageMs = oldest === undefined ? 0 : now - parseEpochMs(oldest);
   if (ageMs < STALLED_AGE_MS) return undefined;
   if (unserved !== undefined && jobs.running === 0) {
-    const remedy = `start one, or discard those jobs with ollie jobs remove-filter -g ${name} -e FILTER BUS`;
-    return report(`no worker has its filter ${unserved.join(" or ")}`, remedy);
+    const remedy =
+      `start such a worker, or discard the filter's jobs with ollie jobs remove-filter -g ${name} -e FILTER BUS`;
+    return report(`no worker has the group's filter ${unserved.join(" or ")}`, remedy);
   }
   const remedy = `start more workers, or restart a hung job with ollie jobs retry -g ${name} BUS ID`;
   return report(`its oldest job is ${formatDuration(ageMs)} old`, remedy);

@@ -86,7 +86,9 @@ function checkEviction({ maxmemory, maxmemory_policy: policy }: Settings): Findi
 function checkReplicas(settings: Settings): Finding[] {
   const count = Number(settings.connected_slaves ?? 0);
   if (count === 0) {
-    return [note("replicas", "no replica is connected, so the bus stops with this server", "add one for a failover")];
+    return [
+      note("replicas", "no replica is connected, so the bus is down if this server fails", "add one for a failover"),
+    ];
   }
   const replicas = Array.from({ length: count }, (_, index) => checkReplica(settings[`slave${index}`] ?? ""));
   // INFO has this field only while min-replicas-to-write is in effect.

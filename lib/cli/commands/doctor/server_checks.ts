@@ -65,9 +65,9 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
     ...access.outage !== undefined
       ? [errorToFinding("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")]
       // Some proxies pass HTTP, but no WebSocket.
-      : await checkBus(parsed.url, pendingBus, "let the proxy before the hub pass WebSockets"),
+      : await checkBus(parsed.url, pendingBus, "configure the proxy in front of the hub to forward WebSockets"),
     checkHubClock(access, roundTripMidpoint),
-    access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
+    access.version === VERSION ? ok("version", `the hub and this program have version ${VERSION}`) : note(
       "version",
       `the hub has version ${access.version}, this program ${VERSION}`,
       "update the older one",

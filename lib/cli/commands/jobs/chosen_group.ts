@@ -13,7 +13,7 @@ import { logLine } from "../../output/failure.ts";
 export const COMMAND_NAME = "ollie jobs";
 
 /** Why a group lacks a job that it has had. */
-const MISSING_JOB_REASON = "a group forgets finished jobs beyond its --history, and on NATS at once";
+const MISSING_JOB_REASON = "a group keeps only as many finished jobs as its --history, and none on NATS";
 
 /**
  * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
@@ -82,7 +82,9 @@ export class ChosenGroup {
     const job = (await this.groups.jobs(this.name, RECENT_STATES)).at(-1) ??
       (await this.groups.jobs(this.name, ["waiting", ...RECENT_STATES])).at(0);
     if (job === undefined) {
-      throw new CommandError(`cannot find a job in ${this.name}: it has had none, or ${MISSING_JOB_REASON}`);
+      throw new CommandError(
+        `cannot find a job in ${this.name}: it has had none, or has kept none; ${MISSING_JOB_REASON}`,
+      );
     }
     return job.id;
   }

@@ -102,7 +102,9 @@ export function formatJobJson({ group, job, payload }: JobWithPayload): Uint8Arr
 /** Formats a job for people: a paragraph for the job, and one for each attempt. */
 export function describeJob({ group, job, payload }: JobWithPayload): string {
   const { id, time, topic, state, priority, failures, worker, since, due, reason } = job;
-  const attempts = lacksAttempts(job) ? "(not kept: NATS keeps none, a directory only recent ones)" : undefined;
+  const attempts = lacksAttempts(job)
+    ? "(not kept: NATS stores no attempts, and a directory stores only recent ones)"
+    : undefined;
   const facts = { id, group, time, topic, state, priority, failures, worker, since, due, reason };
   const head = formatFields({ ...facts, payload: formatPayload(payload), attempts });
   return [head, ...job.attempts.map(describeAttempt)].join("\n");

@@ -53,7 +53,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 const SKIP_REASONS = {
   cancel: "they have ended",
   retry: "they are waiting, done or have just started, or their events have expired",
-  drop: "a worker has them, or none has tried them yet",
+  drop: "a worker has them, or no worker has tried them yet",
 } as const;
 
 const STATES = {
@@ -192,12 +192,14 @@ function checkOptions({ group, event, state, follow, watch, json }: Values, acti
   }
   if (action !== "remove-filter" && event !== undefined) throw new UsageError("--event goes with remove-filter");
   if (state.length > 0 && isGroupAction(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
-  if (follow && action !== "logs") throw new UsageError("--follow goes with logs; a table follows with --watch");
+  if (follow && action !== "logs") {
+    throw new UsageError("--follow goes with logs; to keep a table up to date, use --watch");
+  }
   if (json && !isList && action !== "show") {
     throw new UsageError(`${action} prints text; use show --json for a job and its output as JSON`);
   }
   if (watch && (!isList || json || !Deno.stdout.isTerminal())) {
-    throw new UsageError("--watch draws a table on a terminal, and goes with neither --json nor an action but list");
+    throw new UsageError("--watch draws a table on a terminal; use it without --json, and with no action or with list");
   }
 }
 
@@ -296,7 +298,7 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
     if (lacksAttempts(job)) {
       logLine(
         COMMAND_NAME,
-        `cannot print the output of ${name}: NATS keeps none, and a directory only that of recent jobs; ` +
+        `cannot print the output of ${name}: NATS stores no output, and a directory stores it only for recent jobs; ` +
           "read the output of its worker",
       );
       return false;
@@ -343,7 +345,7 @@ class AttemptPrinter {
     if (number < this.#attemptNumber || (number === this.#attemptNumber && this.#hasAttemptEnded)) return;
     if (number > this.#attemptNumber) {
       if (number > this.#attemptNumber + 1) {
-        await this.#logNotice(`the group has forgotten the attempts before ${number}`);
+        await this.#logNotice(`the group no longer stores the attempts before attempt ${number}`);
       }
       await this.#logNotice(`attempt ${number} of ${this.#jobId}`);
       this.#attemptNumber = number;

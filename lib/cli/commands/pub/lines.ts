@@ -88,7 +88,7 @@ function reportLinesAtSignal(getPendingLines: () => readonly [first: number, las
 function describeOtherLines(failedLine: number, error: Error): string {
   const before = "the lines before it were published";
   if (toErrorCode(error) !== "unknown-outcome") return failedLine === 1 ? "nothing was published" : before;
-  return `${failedLine === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
+  return `${failedLine === 1 ? "" : `${before}, and `}the lines after it were already sent and may be stored`;
 }
 
 /** Returns the function that turns a line into an event. */
@@ -114,6 +114,6 @@ async function createLineParser(
  */
 function parseJsonLine(line: Uint8Array): SeriesEvent {
   const text = tryDecodeText(line);
-  if (text === undefined) throw new EventLineError("the line is not UTF-8: put other bytes into payload_base64");
+  if (text === undefined) throw new EventLineError("the line is not UTF-8: put a binary payload into payload_base64");
   return parseEventLine(text);
 }

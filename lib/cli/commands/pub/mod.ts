@@ -186,11 +186,19 @@ function checkConflicts(values: Values, operands: readonly string[]): void {
     const other = lines ? "--lines" : "--json";
     throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
   }
-  if (lines && json) throw new UsageError("--lines and --json do not go together: a line is a payload or an event");
-  if (key === "") throw new UsageError("--key needs a text that names the event");
-  if (key !== undefined && (lines || json)) throw new UsageError("--key names one event, but each line is an event");
+  if (lines && json) {
+    throw new UsageError(
+      "--lines and --json do not go together: --lines reads each line as a payload, --json as a whole event",
+    );
+  }
+  if (key === "") {
+    throw new UsageError("--key is empty; pass a text that identifies the event, such as an order number");
+  }
+  if (key !== undefined && (lines || json)) {
+    throw new UsageError("--key identifies one event, but --lines and --json publish one for each line");
+  }
   if (delay !== undefined && at !== undefined) {
-    throw new UsageError("--in and --at do not go together: an event is due once");
+    throw new UsageError("--in and --at do not go together: both set when the event is due");
   }
   const due = delay !== undefined ? "--in" : at !== undefined ? "--at" : undefined;
   if (due !== undefined && json) throw new UsageError(`${due} does not go with --json: each line can have its "due"`);
@@ -302,7 +310,7 @@ async function createReporter({ address, values }: CommandLine, { bus }: Target)
     if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
     if (payload.length > MAX_PAYLOAD_BYTES) {
       const limitation =
-        `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
+        `only ollie sub -f raw on this directory prints the event: other readers accept at most ${MAX_PAYLOAD_BYTES}`;
       await warn(`published ${payload.length} bytes, but ${limitation}`);
     }
     if (duplicate) await warn(`not published again: ${id} has the same topic and key`);

@@ -19,7 +19,7 @@ import { logLine } from "../../output/failure.ts";
 export function warnIfNoScheduler(address: string, due: string): void {
   const files = listLockedFiles(address);
   if (files.length === 0 || describeLockHolders(files).length > 0) return;
-  const reason = `the event is due at ${formatLocalTime(due)}, but only a running ollie publishes it`;
+  const reason = `the event is due at ${formatLocalTime(due)}, but an ollie process must run then to publish it`;
   logLine(
     "ollie pub",
     `${reason}; keep "ollie hub" or "ollie sub -m" running on this bus, or run "ollie tick" from cron`,

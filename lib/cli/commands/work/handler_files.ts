@@ -73,7 +73,9 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
   }
   if (!isDirectory(path)) throw createError("it is not a directory; name the directory that has the files");
   if (enclosingBus === undefined) return path;
-  throw createError(`the servers of the bus ${enclosingBus} may write there; move the handlers out of the bus`);
+  throw createError(
+    `it is inside the bus ${enclosingBus}, whose servers could overwrite them; move the handlers out of the bus`,
+  );
 }
 
 function findEnclosingBus(path: string, ownBus: string | undefined): string | undefined {
@@ -176,7 +178,7 @@ class HandlerFiles {
       if (owner === path) continue;
       handlers.delete(path);
       const remedy = "remove one file, or name another group, with --new to skip the stored events";
-      problems.set(path, `is not run: ${owner} has the group ${group}; ${remedy}`);
+      problems.set(path, `is not run: the file ${owner} already handles the group ${group}; ${remedy}`);
     }
     for (const [path, problem] of problems) {
       if (this.#problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);

@@ -95,7 +95,7 @@ export class JobHandler {
     }
     if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job) };
     if (result?.endedBy === "abort") {
-      this.#log(job, "was stopped: the job is cancelled or restarted, or this worker has it no longer");
+      this.#log(job, "was stopped: the job was cancelled or restarted, or this worker has lost its lease");
     }
     if (result === undefined || result.endedBy === "abort") return { answer: { type: "release" } };
     const answer = this.#toOutcome(job, result);

@@ -182,7 +182,9 @@ class OutputPipe implements Disposable {
       this.#children.start(["/bin/sh", "-c", DISCARD_OUTPUT_SCRIPT], environment, { 0: this.#reader, 3: exitPipe });
     } catch (error) {
       // Only warn: throwing would retry a job that has succeeded.
-      logLine("ollie work", `cannot keep the output of a daemon open: ${errorReason(error)}`, { level: "warning" });
+      logLine("ollie work", `cannot keep the output pipe open for a job's background process: ${errorReason(error)}`, {
+        level: "warning",
+      });
     }
   }
 

@@ -58,7 +58,7 @@ export class StoredCursor implements Cursor {
   #load(text: string): void {
     const records = JSON.parse(text);
     if (typeof records?.[0]?.position !== "string") {
-      throw new Error("another program wrote it; empty the store to start again");
+      throw new Error("another program wrote it; delete the saved cursor to start again");
     }
     for (const record of records) this.state.add(record);
   }

@@ -69,7 +69,10 @@ export async function publishEach(
 
 /** Returns the error of an event that must not be published after one that has failed. */
 export function createSkippedError(topic: string): BusError {
-  return new BusError("failed", `cannot publish ${JSON.stringify(topic)}: the event that it follows has failed`);
+  return new BusError(
+    "failed",
+    `cannot publish ${JSON.stringify(topic)}: an earlier event that must precede it has failed`,
+  );
 }
 
 /** Returns the id and the time of a result, or throws its error. */

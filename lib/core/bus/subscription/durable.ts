@@ -347,7 +347,7 @@ export class DurableSubscription implements RawSubscription {
     if (signal?.aborted || this.#isCancelled) return;
     throw new BusError(
       "unsupported",
-      "cannot begin a cursor with new events: the bus keeps no events; " +
+      "cannot save the first position of a cursor: the bus keeps no events; " +
         "leave the cursor out, or use a directory or a stream",
     );
   }
@@ -364,7 +364,8 @@ function checkStartPosition(from: NonNullable<RawSubscribeOptions["from"]>): voi
   const description = isLast ? `the last ${from.last} events` : `the ${from} event of each topic`;
   throw new BusError(
     "invalid",
-    `cannot begin a cursor with ${description}: a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time`,
+    `cannot begin a cursor with ${description}: the cursor would mark the skipped events as handled; ` +
+      `leave the cursor out, or begin with "start", "now" or a time`,
   );
 }
 

@@ -68,7 +68,7 @@ export function parsePeriod(options: PeriodOptions): Period {
  */
 function findPeriodConflict({ from, until }: Period): string | undefined {
   if (typeof until !== "object" || (from !== "latest" && from !== "retained")) return undefined;
-  return `the ${from} events are those of now, and do not go with an end time; end now, or replay all events`;
+  return `the ${from} events are known only for the present, not for an end time; end at "now", or replay all events`;
 }
 
 function parseReplay(text: string): StartPosition | undefined {

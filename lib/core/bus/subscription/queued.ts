@@ -189,7 +189,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     if (size === 0) return;
     this.#clear();
     const missed = `${size} event${size === 1 ? "" : "s"}`;
-    this.#overflow(`all subscribers together have too many queued events (see --memory), and it has missed ${missed}`);
+    this.#overflow(`the memory for all subscribers' queues is full (see --memory), so this one has missed ${missed}`);
   }
 
   #overflow(reason: string): void {

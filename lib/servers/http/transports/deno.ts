@@ -35,7 +35,10 @@ export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remote
     address: info?.remoteAddr?.hostname,
     upgrade(protocol, onSocket) {
       if (!isDeno) {
-        throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");
+        throw new HttpError(
+          501,
+          "cannot upgrade a fetch Request to a WebSocket outside Deno; use the hub's handleUpgrade",
+        );
       }
       // WORKAROUND(Deno 2.9.6): Deno would report nothing, and the client would wait for ever.
       if (isCopiedRequest(request)) {

@@ -37,7 +37,9 @@ export function toRequest(
   signal: AbortSignal,
 ): Request | Response {
   const { method, originalUrl: url = incoming.url ?? "/", rawHeaders, headers: { host = "localhost" } } = incoming;
-  if (incoming.readableDidRead) return createBadRequestResponse("its body is gone; mount the hub before body parsers");
+  if (incoming.readableDidRead) {
+    return createBadRequestResponse("its body was already read; mount the hub before body parsers");
+  }
   const scheme = isSecure || "encrypted" in incoming.socket && incoming.socket.encrypted ? "https" : "http";
   // Each character of the target is a byte.
   const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");

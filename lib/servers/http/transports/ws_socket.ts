@@ -170,7 +170,7 @@ export class WsSocket implements MemoryOwner {
 
   /** Closes the connection at once, since other clients need the memory of its message. */
   drop(): void {
-    const reason = "too much is being received at once: send it again later";
+    const reason = "the server has no memory left for partly received messages; retry later";
     this.socket.close(1013, reason);
     this.stream.emit("drop", reason);
     this.socket.terminate();

@@ -68,7 +68,7 @@ export class HttpJobs {
     const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limitPerId } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= this.#maxLeases) {
-      throw createOverloadError("the hub keeps too many jobs of HTTP clients; retry later");
+      throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");
     }
     // It takes a millisecond to open a group.
     if (isTurnOver()) await waitForTurn();
@@ -163,7 +163,10 @@ export class HttpJobs {
 }
 
 function jobNotFoundError(): HttpError {
-  return new HttpError(404, "there is no such job: it has been answered, or its time was up and another worker has it");
+  return new HttpError(
+    404,
+    "there is no such job lease: the job's outcome was already reported, or the lease has expired",
+  );
 }
 
 /** Adds the lease token, attempt and topic of a job to a response. */

@@ -79,7 +79,7 @@ export async function readPublishRequest(
   const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
-    throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
+    throw new HttpError(400, "cannot publish a webhook on a schedule: each delivery is published once; remove cron=");
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
   const validHeaders = normalizeHeaders(resolvedTopic, addPriorityHeader(resolvedTopic, { headers: marked, priority }));

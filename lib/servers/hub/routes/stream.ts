@@ -83,7 +83,10 @@ export async function serveEventStream(
   try {
     // A bus in another process would refuse it too late, when the stream has begun.
     if (lastId === NO_POSITION) {
-      throw new BusError("unsupported", "the last event was a retained one, or the bus keeps no events");
+      throw new BusError(
+        "unsupported",
+        "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
+      );
     }
     return await open(lastId === undefined ? streamRequest.from : { after: decodeHeader(lastId) });
   } catch (error) {

@@ -200,7 +200,7 @@ export class WorkRoutes {
     if (lines.length > MAX_IDS) {
       throw new HttpError(
         413,
-        `too many jobs to ${action}: a request names ${MAX_IDS}; send the others in another one`,
+        `too many jobs to ${action}: a request may name at most ${MAX_IDS}; send the others in another request`,
       );
     }
     const ids = lines.map((line) => line.trim()).filter((line) => line !== "");

@@ -45,7 +45,7 @@ export class SessionHistory {
     const request = parseHistoryRequest(payload);
     this.#session.checkMaySubscribe(request.topic);
     if (this.#pendingCount === MAX_PENDING_REQUESTS) {
-      throw new EnvelopeError(`a connection may wait for ${MAX_PENDING_REQUESTS} pages, and no more`, {
+      throw new EnvelopeError(`a connection may have at most ${MAX_PENDING_REQUESTS} pending history requests`, {
         code: "overloaded",
       });
     }

@@ -168,7 +168,8 @@ export class SessionJobs {
     const worker = [...this.#workers.values()].find(({ jobs }) => jobs.has(name));
     // Not counted as a refusal: after a reconnect, a client may send many such answers.
     const reportLoss = () => {
-      const reason = "this connection does not have it; it has been answered, or another worker has it";
+      const reason =
+        "this connection does not hold the job; its outcome was already reported, or another worker has it";
       this.#session.sendError(
         "conflict",
         `cannot answer the job ${JSON.stringify(name)}: ${reason}`,

@@ -178,7 +178,7 @@ export class ClientPublisher {
     const supersede = () => {
       if (this.#hasOtherProducers) return;
       this.dropQueued();
-      this.#session.close(1013, "the client has another connection with this producer");
+      this.#session.close(1013, "a newer connection of the client publishes with the same producer id");
     };
     throttledProducers.set(id, supersede);
     this.#isProducerOffered = true;

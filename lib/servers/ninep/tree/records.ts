@@ -277,7 +277,7 @@ export class RecordReads {
   #reportDroppedRecord(): void {
     this.#setRecord(EMPTY_BYTES);
     const message =
-      `${UNREADABLE_PREFIX}its client read it too slowly, and others needed the memory; read it to its end at once`;
+      `${UNREADABLE_PREFIX}the server dropped the partly read event to free memory; read each event without pausing`;
     this.#failure = { error: new NinepError(message, Errno.EIO, { code: "unreadable" }) };
   }
 

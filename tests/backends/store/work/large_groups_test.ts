@@ -90,7 +90,7 @@ Deno.test("a removal reports its dropped jobs when a worker with the filter inte
   const removing = bus.groups!.removeFilter("g", "a.>").catch(String);
   await waitForFirstBatch(directory.path);
   await using jobs = await awaitReady(bus.work("g", "a.>"));
-  const dropped = Number(/takes its jobs.*\((\d+) of/.exec(`${await removing}`)?.[1]);
+  const dropped = Number(/still uses the filter.*\((\d+) of/.exec(`${await removing}`)?.[1]);
   assert.equal((await bus.groups!.list())[0].jobs.waiting, 1500 - dropped);
   for (let count = 0; count < 3; count++) await (await takeJob(jobs)).ack();
 });

@@ -90,7 +90,7 @@ Deno.test("a cursor that is in use or cannot be read fails the subscription", as
   await assert.rejects(third.next(), /^BusError: cannot read the cursor from its store: /);
   store.text = '[{"after":null,"time":""}]';
   await using fourth = bus.subscribe("n", { cursor: store });
-  await assert.rejects(fourth.next(), /another program wrote it; empty the store to start again$/);
+  await assert.rejects(fourth.next(), /another program wrote it; delete the saved cursor to start again$/);
 });
 
 Deno.test("a subscription refuses a new cursor that begins with the last events, and names the remedy", async () => {
@@ -98,7 +98,7 @@ Deno.test("a subscription refuses a new cursor that begins with the last events,
   const cursor = `${directory.path}/cursor`;
   await using bus = new MemoryBus();
   const remedy =
-    'a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time';
+    'the cursor would mark the skipped events as handled; leave the cursor out, or begin with "start", "now" or a time';
   for (
     const [from, what] of [["latest", "the latest event of each topic"], [{ last: 3 }, "the last 3 events"]] as const
   ) {
@@ -237,7 +237,7 @@ Deno.test("a subscription that cannot begin its cursor is cancelled", async () =
   const subscription = new DurableSubscription({ cursor: new TextStore(), from: "now" }, (options) => {
     return inner = bus.subscribe("n", options);
   });
-  await assert.rejects(subscription.next(), /^BusError: cannot begin a cursor with new events/);
+  await assert.rejects(subscription.next(), /^BusError: cannot save the first position of a cursor/);
   await bus.publish("n", "1");
   assert.deepEqual(await inner?.next(), { done: true, value: undefined });
 });

@@ -167,5 +167,5 @@ Deno.test("a program that may not read the environment does not blame a hub for 
     await (await openBus("${hub.url}")).publish("color", "green");`;
   const options = { stdin: program, env: { HTTP_PROXY: DEAD } };
   const { stderr } = await shell(`'${Deno.execPath()}' run --quiet --allow-net -`, options);
-  assert.match(stderr, /: no answer comes from there, or from the proxy if HTTP_PROXY or its like is set/);
+  assert.match(stderr, /: no answer comes from the server, or from the proxy if a variable such as HTTP_PROXY is set/);
 });

@@ -152,7 +152,7 @@ Deno.test("a job that an HTTP client does not answer in time counts as failed, a
   const { status, text } = await hub.ask("DELETE", `/g/${job}`);
   assert.deepEqual([status, text], [
     404,
-    "there is no such job: it has been answered, or its time was up and another worker has it\n",
+    "there is no such job lease: the job's outcome was already reported, or the lease has expired\n",
   ]);
   await using jobs = hub.bus.work("g");
   assert.equal((await next(jobs)).attempt, 2);
@@ -243,7 +243,7 @@ Deno.test("an HTTP worker widens its group, and leases only the jobs of its own 
   await until("the new filter", async () => (await hub.bus.groups.list())[0].filters.includes("b"));
   for (const topic of ["image.new", "b"]) await hub.bus.publish(topic, `of ${topic}`);
   assert.equal((await waiting).text, "of b");
-  await assert.rejects(hub.bus.groups.removeFilter("g", "b"), /takes its jobs/);
+  await assert.rejects(hub.bus.groups.removeFilter("g", "b"), /still uses the filter/);
 });
 
 Deno.test("a wrong request for a group is answered with the reason", async () => {

@@ -313,7 +313,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
     const [path, line] of [
       ["/sub", /^the filter is missing; write \/sub\/FILTER or \/sub\?topic=FILTER$/],
       ["/sub/a?topic=b..c", /^the filter "b\.\.c" has an empty segment/],
-      ["/sub/a.b.c.d.e.f.g.h.i.j.k.*.*", /only 12 are allowed/],
+      ["/sub/a.b.c.d.e.f.g.h.i.j.k.*.*", /may have only 12:/],
       ["/sub/a?limit=0", /^limit= takes a number of events, at least 1, not "0"$/],
       ["/sub/a?limit=1.5", /^limit= takes a number of events/],
       ["/sub/a?limit=", /^limit= takes a number of events/],
@@ -326,7 +326,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
       ["/sub/a?from=now", /^unknown parameter "from"; use topic=, after=, replay=, /],
       ["/sub/a?limit=1&limit=2", /^limit= is there more than once; only topic= can be repeated$/],
       ["/sub/a?since=1h&replay=all", /^replay= and since= both say where to begin; use one of them$/],
-      ["/sub/a?replay=latest&until=1h", /^the latest events are those of now, and do not go with an end time/],
+      ["/sub/a?replay=latest&until=1h", /^the latest events are known only for the present, not for an end time/],
       ["/sub/a?wait=1&until=now", /^until= and wait= both say where to end; use one of them$/],
       ["/sub/a?until=now", /^the stream would end before it begins; say where to begin with replay=/],
       ["/sub/a?since=1h&until=2h", /^the stream would end before it begins/],

@@ -72,7 +72,7 @@ Deno.test("the rest of a long event is dropped if its client does not read it an
   assert.equal(await read(a, 3), "aaa");
   const b = open("b".repeat(8000), "next");
   assert.equal(await read(b, 3), "bbb");
-  await assert.rejects(read(a, 3), { message: /^unreadable event: its client read it too slowly/ });
+  await assert.rejects(read(a, 3), { message: /^unreadable event: the server dropped the partly read event/ });
   assert.equal(await read(a, 100), "next");
   assert.equal(await read(b, 8000), "b".repeat(7997));
   assert.equal(memory.bytes, 0);
@@ -112,7 +112,7 @@ Deno.test("an event whose read was cancelled is dropped if others need the memor
   const a = await cancelled("a");
   const b = await cancelled("b");
   assert.equal(await read(b, 8000), "b".repeat(8000));
-  await assert.rejects(read(a, 3), { message: /^unreadable event: its client read it too slowly/ });
+  await assert.rejects(read(a, 3), { message: /^unreadable event: the server dropped the partly read event/ });
   assert.equal(memory.bytes, 0);
 });
 
@@ -152,7 +152,9 @@ Deno.test("results that were dropped for others are reported, and those after th
   const next = async (results: PublishResults) => new TextDecoder().decode(await results.next());
   first.add(published("a"));
   for (const id of ["b", "c", "d"]) second.add(published(id));
-  await assert.rejects(next(first), { message: "the results were unread for too long; the events are published" });
+  await assert.rejects(next(first), {
+    message: "the server has dropped unread publish results; the events are published",
+  });
   assert.equal(await next(second), '{"id":"b","time":"2026-05-08T12:34:56Z"}\n');
   first.add(published("e"));
   assert.equal(await next(first), '{"id":"e","time":"2026-05-08T12:34:56Z"}\n');

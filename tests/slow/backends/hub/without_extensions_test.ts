@@ -165,7 +165,7 @@ Deno.test("a bus at a bare server rejects a cursor", async () => {
   await using bus = new HubBus(server.url);
   const cursor = { load: () => undefined, save() {} };
   await assert.rejects(bus.subscribe("n", { cursor }).ready, { code: "unsupported" });
-  await assert.rejects(bus.subscribe("n", { cursor, from: "now" }).ready, /cannot begin a cursor/);
+  await assert.rejects(bus.subscribe("n", { cursor, from: "now" }).ready, /cannot save the first position of a cursor/);
 });
 
 Deno.test("a Spoke at a bare server rejects a presence", async () => {

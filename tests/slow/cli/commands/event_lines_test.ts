@@ -93,7 +93,7 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
   const first = await callOllie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });
   assert.deepEqual([first.code, first.stderr], [
     1,
-    "ollie pub: line 1: the line is not UTF-8: put other bytes into payload_base64; nothing was published\n",
+    "ollie pub: line 1: the line is not UTF-8: put a binary payload into payload_base64; nothing was published\n",
   ]);
   assert(!exists(bus));
 });

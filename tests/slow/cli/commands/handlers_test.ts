@@ -121,7 +121,8 @@ Deno.test("ollie work refuses handlers that the server of a bus could write", as
     ]
   ) {
     const { code, stderr } = await ollie(["work", "--handlers", handlers, bus], { cwd: path });
-    const reason = `the servers of the bus ${path}/${owner} may write there; move the handlers out of the bus`;
+    const reason =
+      `it is inside the bus ${path}/${owner}, whose servers could overwrite them; move the handlers out of the bus`;
     assert.deepEqual([code, stderr], [1, `ollie work: cannot run the handlers in ${handlers}: ${reason}\n`]);
   }
 });
@@ -147,7 +148,8 @@ Deno.test("a second file for a group is refused until the first is removed", asy
   const [first, second] = ["b", "a copy of b"].map((name) => handlers.put(name, mailScript(name)));
   const { running, bus } = handlers;
   const expectLine = async (line: string) => assert.equal(await running.stderr.next(), `ollie work: ${line}`);
-  const refusal = `is not run: ${first} has the group mail; remove one file, or name another group, ` +
+  const refusal =
+    `is not run: the file ${first} already handles the group mail; remove one file, or name another group, ` +
     "with --new to skip the stored events";
   await expectLine(`${second} ${refusal}`);
   await expectLine(`${first} works on the group mail`);

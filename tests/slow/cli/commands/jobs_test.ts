@@ -155,7 +155,7 @@ Deno.test("ollie jobs retries, drops and deletes jobs", async () => {
   assert.deepEqual([refused.code, refused.stdout], [1, "dropped: 1\n"]);
   assert.equal(
     refused.stderr,
-    "ollie jobs: cannot drop 1 of the jobs: they do not exist, or a worker has them, or none has tried them yet; " +
+    "ollie jobs: cannot drop 1 of the jobs: they do not exist, or a worker has them, or no worker has tried them yet; " +
       `see ollie jobs list -g g ${path}\n`,
   );
   assert.match(

@@ -65,7 +65,7 @@ Deno.test("a cancelled event is not published", async () => {
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /cannot cancel 2999-.*: it is not a delayed event.*\n.*cannot cancel \.\.\/\.\.\/events: it is not/,
+    /cannot cancel 2999-.*: no such delayed event is pending.*\n.*cannot cancel \.\.\/\.\.\/events: no such/,
   );
 });
 
@@ -96,7 +96,7 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
       ["later", "unix:/run/ollie"],
       "it is not a directory, a SQLite bus, a hub, or NATS; name one of these",
     ],
-    [["tick", "unix:/run/ollie"], "it is not a directory or a SQLite bus; name one of these"],
+    [["tick", "unix:/run/ollie"], "it is not a directory or a SQLite bus; a hub, a 9P server and NATS publish"],
   ];
   for (const [args, message] of mistakes) {
     const { code, stderr } = await callOllie(args);

@@ -202,7 +202,7 @@ for (const hasCursor of [false, true]) {
     await bus.publish("color", "red");
     assert.match(await link.stderr.next() ?? "", /does not answer/);
     const expected = hasCursor
-      ? `stopped while ${address} was behind; the next run resumes at the cursor`
+      ? `stopped before ${address} had all events; the next run resumes at the cursor`
       : `cannot copy all events from ${a} to ${address}: the link has stopped, and may have lost ` +
         "1 unacknowledged event; use a cursor, so that the next run resumes";
     assert.equal((await end(link, hasCursor ? 0 : 1)).at(-1), `ollie link: ${expected}`);

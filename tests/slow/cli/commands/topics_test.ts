@@ -43,7 +43,7 @@ Deno.test("topics --watch is refused without a terminal", async () => {
   using directory = temporaryDirectory();
   const { code, stderr } = await ollie(["topics", "-w", directory.path]);
   assert.equal(code, 2);
-  assert.match(stderr, /^ollie topics: --watch draws on a terminal/);
+  assert.match(stderr, /^ollie topics: --watch needs a terminal/);
 });
 
 Deno.test("stat describes a directory and does not change it", async () => {

@@ -281,7 +281,7 @@ Deno.test("after a signal, ollie work finishes the running commands and takes no
     await using running = await startWork(`${directory.path}/bus`, [], script);
     assert.equal(await running.stdout.next(), "begun");
     running.signal(signal);
-    assert.match(await running.stderr.next() ?? "", /finishing the commands/);
+    assert.match(await running.stderr.next() ?? "", /finishing the running commands/);
     Deno.writeTextFileSync(go, "");
     assert.equal((await running.status).code, code);
     assert.deepEqual(await running.stdout.rest(), ["ended"]);
@@ -300,7 +300,7 @@ Deno.test("--drain ends by the signal that stops it, after the running job", asy
   await using running = await startWork(`${directory.path}/bus`, ["--drain"], script);
   await running.stdout.next();
   running.signal("SIGTERM");
-  assert.match(await running.stderr.next() ?? "", /finishing the commands/);
+  assert.match(await running.stderr.next() ?? "", /finishing the running commands/);
   Deno.writeTextFileSync(go, "");
   assert.equal((await running.status).signal, "SIGTERM");
   const [{ done, jobs }] = await bus.groups.list();
@@ -314,7 +314,7 @@ Deno.test("after a second signal, ollie work ends the commands and returns their
   await using running = await startWork(directory.path, ["-j", "2"], ENDLESS);
   const pids = [...await readPids(running), ...await readPids(running)];
   running.signal("SIGTERM");
-  assert.match(await running.stderr.next() ?? "", /another signal ends them/);
+  assert.match(await running.stderr.next() ?? "", /another signal kills them/);
   running.signal("SIGINT");
   assert.equal((await running.status).signal, "SIGTERM");
   assert.deepEqual(pids.filter(isRunning), []);

@@ -79,7 +79,7 @@ Deno.test("ollie reports that Deno does not allow it to use /dev, /proc and /sys
   const path = `/dev/shm/ollie-${crypto.randomUUID()}`;
   const { code, stderr } = await ollie(["pub", "-d", "x", path]);
   assert.equal(code, 1);
-  assert.match(stderr, /^ollie pub: cannot publish to .*: Deno lets no program into \/dev, \/proc and \/sys .*\n$/);
+  assert.match(stderr, /^ollie pub: cannot publish to .*: Deno allows access to \/dev, \/proc and \/sys .*\n$/);
 });
 
 Deno.test("ollie pub keeps the path of a relative BUS when the working directory is removed", async () => {

@@ -35,8 +35,8 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
       ],
       ["a/b alice all", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
       ["é alice all", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
-      ["a alice:b all", 'line 1: the name "alice:b" has one of :*>; use another name'],
-      ["a * all", 'line 1: the name "*" has one of :*>; use another name'],
+      ["a alice:b all", 'line 1: the name "alice:b" contains ":", "*" or ">"; use another name'],
+      ["a * all", 'line 1: the name "*" contains ":", "*" or ">"; use another name'],
       ["a alice all\r\n# between\r\na bob all", "line 3: an earlier line has the same token; remove one"],
       [
         "a alice read=color",
@@ -58,8 +58,8 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
       ],
       [
         "a alice sub=a.b.c.d.e.f.g.h.i.j.k.*.*",
-        'line 1: the filter "a.b.c.d.e.f.g.h.i.j.k.*.*" has 13 parts between dots and colons, and with several * ' +
-        "only 12 are allowed: use one *, or end it earlier with >",
+        'line 1: the filter "a.b.c.d.e.f.g.h.i.j.k.*.*" has 13 parts between dots and colons, but a filter with ' +
+        "more than one * may have only 12: use one *, or end it earlier with >",
       ],
       ["a alice pub=a..b", 'line 1: the filter "a..b" has an empty segment: to match any one segment there, use *'],
     ]

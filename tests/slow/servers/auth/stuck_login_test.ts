@@ -7,7 +7,7 @@ import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 for (
   const [megabytes, reason] of [[0, /^1013 the login cannot be checked/], [
     512,
-    /^1013 messages are sent faster/,
+    /^1013 the hub has no memory left for unprocessed messages/,
   ]] as const
 ) {
   Deno.test(`the hub disconnects a client that sends ${megabytes} MB during a login that never ends`, async () => {

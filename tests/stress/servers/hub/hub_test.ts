@@ -27,7 +27,7 @@ Deno.test("clients that read nothing have 64 MiB of the hub's memory together", 
   const { connections } = hub.stats;
   assert(connections > 50, `${connections}`);
   const ended = sockets.find((socket) => socket.ended !== undefined)?.ended;
-  assert.deepEqual(ended, [1013, "all clients together have too much to read, and this one has the most"]);
+  assert.deepEqual(ended, [1013, "the hub has no memory left for send queues, and this client's queue is the largest"]);
 });
 
 Deno.test("a client may have a queue that is longer than the default ceiling of all queues", async () => {
@@ -108,7 +108,7 @@ Deno.test("a client runs its replays one at a time while many others stall", asy
   assert.deepEqual(listSteps(), ["__position", "short", "__position", "short"]);
 });
 
-const REQUEST_QUOTA_CLOSE = [1013, "open requests take too much memory, and this client has the most"];
+const REQUEST_QUOTA_CLOSE = [1013, "open requests take too much memory, and this client's take the most"];
 const FAR_FUTURE = "2999-01-01";
 const LONG_REF = "r".repeat(990);
 
@@ -324,5 +324,5 @@ Deno.test("a hub counts each fragment of an incomplete message, however short it
     const socket = sockets.use(await RawWebSocket.connect(hub.port));
     await socket.send({ opcode: OPCODE.text, fin: false, payload: "x" }, ...fragments);
   }
-  assert.match(await drop.promise, /too much is being received at once/);
+  assert.match(await drop.promise, /no memory left for partly received messages/);
 });

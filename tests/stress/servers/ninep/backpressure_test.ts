@@ -254,7 +254,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
   const newest = connect(message.subarray(0, -1));
   await oldest.ended;
   assert.deepEqual([complete, oldest, newest].map(({ stream }) => stream.isClosed), [false, true, false]);
-  assert.deepEqual(log, ["its message was incomplete, and so were too many others"]);
+  assert.deepEqual(log, ["the server has no memory left for partly received messages"]);
   for (const { stream, ended } of [complete, newest]) {
     stream.close();
     await ended;
@@ -295,7 +295,7 @@ Deno.test("if unread replies take too much memory, the server closes the connect
   const newest = connect();
   await oldest.ended;
   assert.equal(newest.stream.isClosed, false);
-  assert.deepEqual(log, ["its replies were unread, and so were too many others"]);
+  assert.deepEqual(log, ["the server has no memory left for replies that clients have not read"]);
   newest.stream.close();
   await newest.ended;
   assert.equal(replyMemory.bytes, 0);

@@ -216,7 +216,7 @@ Deno.test("a failed sync ends a subscriber that may only read, and the recovery 
   assert.equal(await subscriber.stdout.next(), "a 1");
   await machine.succeed("owner", "echo >$bus/bus.db-run/failed");
   assert.match((await subscriber.stderr.rest()).join(), /the disk has failed to sync/);
-  assert.match((await machine.run("owner", `ollie pub -d 2 ${bus} a`)).stderr, /must keep the group.* as root/);
+  assert.match((await machine.run("owner", `ollie pub -d 2 ${bus} a`)).stderr, /must keep the Unix group.* as root/);
   await machine.run("root", `ollie doctor ${bus}`);
   await machine.succeed("owner", `ollie pub -d 3 ${bus} a`);
   assert.equal(await machine.succeed("reader", `ollie events ${bus}`), "1\n3\n");
