@@ -5,7 +5,7 @@ import { testRetained } from "../../lib/conformance/retained.ts";
 import { testWork } from "../../lib/conformance/work.ts";
 import { defineLocalStores } from "./local_stores.ts";
 
-// Syncs cost much processor time. The tests in tests/slow and tests/stress run the suite with them.
+// Syncs cost much CPU time. The tests in tests/slow and tests/stress run the suite with them.
 for (const store of defineLocalStores({ sync: false })) {
   testEvents(store);
   testRetained(store);

@@ -1,4 +1,4 @@
-/** The longer parts of the conformance suite on a directory and on a database. */
+/** The longer parts of the conformance suite on a directory and on a SQLite bus. */
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
 import { testGroupFilters, testOrderedWork } from "../../lib/conformance/work.ts";

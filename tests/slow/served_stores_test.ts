@@ -1,4 +1,4 @@
-/** The conformance suite on a directory and on a database, through a hub and a 9P server. */
+/** The conformance suite on a directory and on a SQLite bus, through a hub and a 9P server. */
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";

@@ -8,7 +8,7 @@ export async function pruneDirectory(path: string, options: PruneOptions): Promi
   return await bus.prune(options);
 }
 
-/** Prunes a database once. */
+/** Prunes a SQLite bus once. */
 export async function pruneDatabase(path: string, options: PruneOptions): Promise<Pruned> {
   await using bus = new SqliteBus(path);
   return await bus.prune(options);

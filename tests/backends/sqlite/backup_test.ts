@@ -1,4 +1,4 @@
-/** `backup` of a database. */
+/** `backup` of a SQLite bus. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { openBus } from "../../../mod.ts";

@@ -1,4 +1,4 @@
-/** A database as time passes, and under a clock that jumps. */
+/** A SQLite bus as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
 import { pruneDatabase } from "../../support/prune.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";

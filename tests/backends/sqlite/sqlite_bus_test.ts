@@ -1,4 +1,4 @@
-/** What a database promises beyond the conformance suite. */
+/** What a SQLite bus promises beyond the conformance suite. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { SqliteBus } from "../../../lib/backends/mod.ts";

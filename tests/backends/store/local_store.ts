@@ -1,4 +1,4 @@
-/** Runs a test on a directory and on a database, with the `prune` of each. */
+/** Runs a test on a directory and on a SQLite bus, with the `prune` of each. */
 import { DirectoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import type { Pruned, PruneOptions } from "../../../mod.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";

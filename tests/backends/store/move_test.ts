@@ -11,7 +11,7 @@ import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 
-/** Moves a bus into a database, as `ollie move` does. */
+/** Moves a bus into a SQLite bus, as `ollie move` does. */
 async function move(from: string, to: string, options: Partial<MoveOptions> = {}): Promise<number | undefined> {
   const [fromPath, toPath] = [from, to].map((address) => address.replace(/^sqlite:/, ""));
   using origin = from === fromPath ? new DirectoryOrigin(from) : await openDatabaseOrigin(from, fromPath);

@@ -1,4 +1,4 @@
-/** The typed API on a database, at a hub's address, and on a `Spoke`. */
+/** The typed API on a SQLite bus, at a hub's address, and on a `Spoke`. */
 import assert from "node:assert/strict";
 import { AbstractBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { Access, createHubHandler, Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";

@@ -23,7 +23,7 @@ link-t0ken mirror link pub=double sub=reply.*
 const SERVER_OPTIONS = { port: 0, tokens, anonymous: true };
 const FORBIDDEN = { code: "forbidden" };
 
-/** Starts a hub on a database. Its clients close with it. */
+/** Starts a hub on a SQLite bus. Its clients close with it. */
 async function startHub() {
   const stack = new AsyncDisposableStack();
   const directory = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));

@@ -33,8 +33,8 @@ export class HubProcess extends ObservedHub implements AsyncDisposable {
     return Number(/RssAnon:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
   }
 
-  /** Returns its processor time in seconds. */
-  get processorTime(): number {
+  /** Returns its CPU time in seconds. */
+  get cpuSeconds(): number {
     const [user, system] = Deno.readTextFileSync(`/proc/${this.running.pid}/stat`).split(") ")[1].split(" ").slice(
       11,
       13,

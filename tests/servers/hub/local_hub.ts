@@ -1,4 +1,4 @@
-/** A hub in the process of the test. It saves the 0.4 s of processor time that `ollie hub` takes to start. */
+/** A hub in the process of the test. It saves the 0.4 s of CPU time that `ollie hub` takes to start. */
 import { openRawBus } from "../../../lib/backends/open_raw.ts";
 import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
 import { ObservedHub } from "./observed_hub.ts";

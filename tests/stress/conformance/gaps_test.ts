@@ -1,4 +1,4 @@
-/** The gaps of the conformance suite on a directory and on a database. Its tables create hundreds of stores. */
+/** The gaps of the conformance suite on a directory and on a SQLite bus. Its tables create hundreds of stores. */
 import { testGaps } from "../../../lib/conformance/gaps.ts";
 import { defineLocalStores } from "../../conformance/local_stores.ts";
 

@@ -1,4 +1,4 @@
-/** The subcommands and interfaces on a database, and `sqlite3` beside them. */
+/** The subcommands and interfaces on a SQLite bus, and `sqlite3` beside them. */
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, temporaryDatabase } from "../../../backends/sqlite/database.ts";

@@ -1,4 +1,4 @@
-// A program that publishes each chunk of its input to a database, and exits without closing the bus.
+// A program that publishes each chunk of its input to a SQLite bus, and exits without closing the bus.
 import { openBus } from "@ollie/ollie";
 
 const bus = await openBus(`sqlite:${Deno.args[0]}`);

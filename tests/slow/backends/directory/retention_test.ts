@@ -66,7 +66,7 @@ Deno.test("retention looks again soon after its first look was interrupted", asy
   const { readDir } = Deno;
   let looks = 0;
   Deno.readDir = (directory) => {
-    // Other programs use the processor.
+    // Other programs use the CPU.
     for (const end = performance.now() + 200; looks === 0 && performance.now() < end;);
     looks++;
     return readDir(directory);

@@ -115,7 +115,7 @@ const LONG_REF = "r".repeat(990);
 const subscribeUntil = () => ({ type: "__subscribe", payload: { topic: "n", until: FAR_FUTURE } });
 const work = (ref: number) => ({ type: "__work", payload: { group: `g${ref}`, topic: "job", jobs: 1 } });
 
-/** Serves a database whose topic `n` has more than a stalled client takes. */
+/** Serves a SQLite bus whose topic `n` has more than a stalled client takes. */
 async function serveDatabase() {
   await using stack = new AsyncDisposableStack();
   const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`));

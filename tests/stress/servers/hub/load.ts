@@ -131,7 +131,7 @@ export async function underLoad(load: Load): Promise<LoadResult> {
     const seconds = (performance.now() - began) / 1000;
     log(
       `${events} events of ${eventBytes} bytes to ${clients} readers took ${seconds.toFixed(1)} s, ` +
-        `and ${hub.processorTime} s of a processor`,
+        `and ${hub.cpuSeconds} s of CPU time`,
     );
     const [slowConsumers, sockets] = [await hub.metric("slow_consumers_total"), await hub.metric("sockets")];
     const after = hub.memory;

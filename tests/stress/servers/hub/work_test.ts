@@ -137,22 +137,22 @@ Deno.test("a request for stored events is refused if a field has more than 1000 
   await hub.close();
 });
 
-/** Returns the processor time of this process in milliseconds. Other processes do not add to it. */
-function processorMs(): number {
+/** Returns the CPU time of this process in milliseconds. Other processes do not add to it. */
+function cpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
 }
 
-/** Returns the shortest processor time of an answer in three attempts, in milliseconds. */
+/** Returns the shortest CPU time of an answer in three attempts, in milliseconds. */
 async function fastest(client: Client, type: string, topic: readonly string[]): Promise<number> {
   let least = Infinity;
   for (let round = 0; round < 3; round++) {
     client.heard.length = 0;
-    const began = processorMs();
+    const began = cpuMs();
     client.say(type, { topic });
     client.say("__identify", null);
     await until("the answer", () => client.heard.some((text) => text.includes("__identity")));
-    least = Math.min(least, processorMs() - began);
+    least = Math.min(least, cpuMs() - began);
   }
   return least;
 }
@@ -171,11 +171,11 @@ Deno.test("cancelling filters takes no longer for a client with 9,990 filters wh
     waiting.say("__subscribe", { topic, replay: "all" });
   }
   await until("the first stored event", () => waiting.heard.length > 0);
-  const began = processorMs();
+  const began = cpuMs();
   waiting.say("__unsubscribe", { topic: MANY });
   waiting.say("__subscribe", { topic: "done" });
   await until("the last filter", () => hub.stats.subscriptions > 1);
-  const took = processorMs() - began;
+  const took = cpuMs() - began;
   assert(took < 10 * usual, `${took} ms, and ${usual} ms without pending replays`);
   await hub.close();
 });

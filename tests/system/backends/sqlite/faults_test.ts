@@ -1,4 +1,4 @@
-/** A database under power cuts and kills, on a full disk, on a network file system, and among several users. */
+/** A SQLite bus under power cuts and kills, on a full disk, on a network file system, and among several users. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";

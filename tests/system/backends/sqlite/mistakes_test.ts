@@ -1,4 +1,4 @@
-/** An operator mounts, restores and copies a database. Ollie works, or refuses with the remedy and changes nothing. */
+/** An operator mounts, restores and copies a SQLite bus. Ollie works, or refuses with the remedy and changes nothing. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
