@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError } from "../../platform/network/certificates.ts";
 import { NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorReason, hasCode, isSystemError } from "../../platform/runtime/errors.ts";
@@ -48,4 +48,9 @@ export function classifyNatsError(error: unknown): ErrorCode {
   const isPermanent = isSystemError(error, "NotCapable") || explainCertificateError(error) !== undefined ||
     (error instanceof JetStreamApiError && error.status !== 503);
   return toErrorCode(error, isPermanent ? "failed" : "unavailable");
+}
+
+/** Returns an error with a message for the user, and with the code for an error of the NATS client. */
+export function wrapNatsError(cause: unknown, message: string): BusError {
+  return new BusError(classifyNatsError(cause), message, { cause });
 }

@@ -12,7 +12,7 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
-import { classifyNatsError, describeNatsError } from "../error_reason.ts";
+import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import { CHEAP } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
@@ -334,9 +334,7 @@ export class GroupConsumer {
     const reason = error instanceof errors.NoRespondersError
       ? "the group has been deleted, or its consumer has no leader in the NATS cluster"
       : describeNatsError(error);
-    return new BusError(classifyNatsError(error), `cannot answer a job of the group ${this.group}: ${reason}`, {
-      cause: error,
-    });
+    return wrapNatsError(error, `cannot answer a job of the group ${this.group}: ${reason}`);
   }
 
   /** Sends a request. Rejects when the connection ends, since the answer would not come. */
