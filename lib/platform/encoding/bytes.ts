@@ -8,6 +8,9 @@ import { tryOrUndefined } from "../runtime/errors.ts";
 /** Maximum bytes that the lenient decoder reads. Unlike the strict one, it does not stop at an invalid byte. */
 const SHORT_TEXT_BYTES = 1024;
 
+/** Maximum bytes of a payload in its preview. */
+const PREVIEW_BYTES = 200;
+
 const encoder = new TextEncoder();
 const scratch = new Uint8Array(16 * 1024);
 const lenientUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -49,6 +52,14 @@ function hasReplacementCharacter(bytes: Uint8Array): boolean {
 /** Decodes a text that a client has sent, and drops a byte order mark. Returns `undefined` if it is not UTF-8. */
 export function tryDecodeText(bytes: AllowSharedBufferSource): string | undefined {
   return tryOrUndefined(() => strictUtf8WithoutBom.decode(bytes));
+}
+
+/** Returns the start of a payload; `undefined` if that is not UTF-8. */
+export function decodePreview(payload: Uint8Array): string | undefined {
+  const decoder = new TextDecoder("utf-8", { fatal: true });
+  // With `stream`, the decoder holds back a character that the cut has split.
+  const stream = payload.length > PREVIEW_BYTES;
+  return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
 /** Encodes bytes as hexadecimal digits. Node 22 lacks `toHex`. */

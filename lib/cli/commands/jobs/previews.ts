@@ -4,12 +4,10 @@
  * @module
  */
 import type { JobStatus, ListedJob, RawWorkGroups } from "../../../core/work/work.ts";
-import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { decodePreview } from "../../../platform/encoding/bytes.ts";
 
 /** Maximum jobs with a preview. The limit is for each state, so that a backlog does not hide the dead jobs. */
 const MAX_JOBS_PER_STATE = 200;
-
-const PREVIEW_BYTES = 200;
 
 /** Stands for a payload that is binary or removed. A hub does not report which. */
 const NO_TEXT = "(no text)";
@@ -39,9 +37,5 @@ export function createPreviewer(
 }
 
 function addPreview(job: JobStatus, payload: Uint8Array | undefined): ListedJob {
-  if (payload === undefined) return job;
-  const decoder = new TextDecoder("utf-8", { fatal: true });
-  // The cut may split a character.
-  const stream = payload.length > PREVIEW_BYTES;
-  return { ...job, preview: tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream })) };
+  return payload === undefined ? job : { ...job, preview: decodePreview(payload) };
 }

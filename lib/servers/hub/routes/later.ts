@@ -10,8 +10,8 @@ import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
+import { decodePreview } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import {
@@ -24,9 +24,6 @@ import {
 } from "../api/events.ts";
 import { createJsonResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
-
-/** Maximum bytes of a payload in its preview. */
-const PREVIEW_BYTES = 200;
 
 /** Adds the routes of `/later`. */
 export function addDelayedRoutes(router: Router): void {
@@ -102,14 +99,6 @@ async function summarizeEvent(context: RequestContext, event: DelayedEvent): Pro
   const { payload, headers } = await readVisibleEvent(context, id) ?? {};
   const content = payload && { size: payload.length, preview: decodePreview(payload) };
   return { id, time, topic, key, cron, tz, author: headers?.[PUBLISHED_BY], ...content };
-}
-
-/** Returns the start of a payload; `undefined` if that is not UTF-8. */
-function decodePreview(payload: Uint8Array): string | undefined {
-  const decoder = new TextDecoder("utf-8", { fatal: true });
-  // With `stream`, the decoder holds back a character that the cut has split.
-  const stream = payload.length > PREVIEW_BYTES;
-  return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
 function listVisibleEvents(context: RequestContext): Promise<readonly DelayedEvent[]> {
