@@ -63,7 +63,7 @@ export class DirectoryReader implements TableReader {
   async update(query: LogQuery): Promise<void> {
     // Updating may list the whole directory. For a query that is not live, `add` has just updated the index.
     if (query.isLive) await this.#updateFor(query);
-    this.#checkIndex();
+    if (this.follower.index === undefined) this.checkStall();
   }
 
   /** Updates the index. While new events cannot be synced, a live subscription waits, and any other one fails. */
@@ -98,7 +98,7 @@ export class DirectoryReader implements TableReader {
       signal.throwIfAborted();
       if (follower.index === undefined) await this.#updateFor(query);
       const { index, stallReason } = follower;
-      if (!isLive) this.#checkIndex();
+      if (!isLive && index === undefined) this.checkStall();
       if (index === undefined && stallReason === undefined) return undefined;
       try {
         if (index !== undefined) return await read(index);
@@ -108,12 +108,10 @@ export class DirectoryReader implements TableReader {
     }
   }
 
-  /** @throws {BusError} If the directory exists, but its index cannot be opened at the moment. */
-  #checkIndex(): void {
-    const { index, stallReason } = this.follower;
-    if (index === undefined && stallReason !== undefined) {
-      throw new BusError("unavailable", `cannot read the events in ${this.name}: ${stallReason}`);
-    }
+  /** @throws {BusError} If the index cannot be opened or updated at the moment, and so may lack events. */
+  checkStall(): void {
+    const reason = this.follower.stallReason;
+    if (reason !== undefined) throw new BusError("unavailable", `cannot read the events in ${this.name}: ${reason}`);
   }
 
   /**

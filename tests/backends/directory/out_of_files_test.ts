@@ -2,8 +2,11 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
+import { storedTexts, takeTexts } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { replace } from "./scripted_watch.ts";
@@ -36,7 +39,7 @@ Deno.test("a subscription begins once there are file descriptors, and the direct
   let isFull = true;
   const fail = () => {
     failures++;
-    throw new Error("Too many open files (os error 24)");
+    return failWithTooManyFiles();
   };
   const watched = Promise.withResolvers<void>();
   using _readDir = replace("readDir", (path) => isFull ? fail() : readDir(path));
@@ -60,4 +63,39 @@ Deno.test("a subscription begins once there are file descriptors, and the direct
     warnings.messages[0],
     `delivery of new events in ${directory.path} is paused: this process has too many open files`,
   );
+});
+
+function failWithTooManyFiles(): never {
+  throw new Error("Too many open files (os error 24)");
+}
+
+Deno.test("while the directory cannot be listed, a subscriber resumes in the index, and other reads fail", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, [nameAt(0), nameAt(1)]);
+  using _warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  await storedTexts(bus);
+  make(directory.path, [nameAt(2)]);
+  using full = replace("readDir", failWithTooManyFiles);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: { after: nameAt(0) }, until: "now" }), 2), [nameAt(1)]);
+  for (const read of [() => storedTexts(bus), () => bus.summary(), () => bus.totals()]) {
+    await assert.rejects(read, { code: "unavailable", message: /too many open files/ });
+  }
+  full[Symbol.dispose]();
+  assert.equal((await storedTexts(bus)).length, 3);
+});
+
+Deno.test("while the index cannot be opened, a live subscription waits, and any other one fails", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, [nameAt(0), nameAt(1)]);
+  using _warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  let failures = 0;
+  using full = replaceMethod(Sqlite.prototype, "exec", () => (failures++, failWithTooManyFiles()));
+  await assert.rejects(storedTexts(bus), { code: "unavailable", message: /too many open files/ });
+  await using events = bus.subscribe("n", { from: { last: 1 } });
+  const first = takeTexts(events, 1);
+  await until("further attempts", () => failures > 6);
+  full[Symbol.dispose]();
+  assert.deepEqual(await first, [nameAt(1)]);
 });
