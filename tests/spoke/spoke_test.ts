@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";
-import { getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
+import { createEvent, getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 import { freePort } from "../support/ports.ts";
 import { announced } from "./announced.ts";
@@ -80,6 +80,35 @@ Deno.test("a Spoke unsubscribes when a listener ends by `once` or by its signal"
   peer.events(4, 5);
   await delivered(spoke, peer);
   assert.deepEqual(heard.slice(5), ["once 5"]);
+});
+
+Deno.test("a Spoke stays subscribed when its only listener is replaced in the same tick", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const heard: unknown[] = [];
+  const replaced = () => heard.push("the replaced listener");
+  spoke.addEventListener("n", replaced, true);
+  await peer.accept("p0");
+  spoke.removeEventListener("n", replaced, true);
+  spoke.addEventListener("n", ({ detail }) => heard.push(detail));
+  peer.events(1);
+  await delivered(spoke, peer);
+  assert.deepEqual([heard, peer.waiting], [[1], 0]);
+});
+
+Deno.test("a Spoke decodes the detail from `payload_base64`, if that is JSON", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const heard: unknown[] = [];
+  spoke.addEventListener("n", ({ detail }) => heard.push(detail));
+  await peer.accept("p0");
+  for (const payload_base64 of [btoa("[1e999]"), btoa("\xff"), "not base64!"]) {
+    peer.send({ ...createEvent("n", 1), payload: "fallback", payload_base64 });
+  }
+  await delivered(spoke, peer);
+  assert.deepEqual(heard, [[Infinity], "fallback", "fallback"]);
 });
 
 Deno.test("a Spoke dispatches an event once for each matching filter", async () => {

@@ -8,6 +8,7 @@ import {
   FilterError,
   FilterTree,
 } from "../../../lib/core/filter/filter.ts";
+import { unescapeFilter } from "../../../lib/core/filter/foreign_wildcard.ts";
 
 /** Each row: a filter, topics that it matches, topics that it does not. */
 const TABLE: [filter: string, matches: string[], others: string[]][] = [
@@ -51,13 +52,36 @@ Deno.test("an invalid filter is refused, and the error suggests a valid one", ()
     [">.a", /">.a" has > before its end/],
     ["a.>.b", /> before its end: > stands last/],
     [">.>", /> before its end/],
+    ["a".repeat(1001), /^the filter "a{20}\.\.\." has 1001 characters/],
   ];
   for (const [filter, why] of refused) {
     const isRefusal = (error: unknown) => error instanceof FilterError && why.test(error.message);
     assert.throws(() => checkFilter(filter), isRefusal);
     assert.throws(() => compileFilter(filter), isRefusal);
     assert.throws(() => new FilterTree().add(filter, 1), isRefusal);
+    assert.throws(() => filterCovers(">", filter), isRefusal);
+    assert.throws(() => compileFilters([..."abcdefgh", filter]), isRefusal);
   }
+  assert(compileFilter("a".repeat(1000))("a".repeat(1000)));
+});
+
+Deno.test("a wildcard of MQTT or of a shell is refused with the filter that the user means, unless it is escaped", () => {
+  for (
+    const [text, meant] of [
+      ["home/#", "home.>"],
+      ["home/+/lamp", "home.*.lamp"],
+      ["home.+", "home.*"],
+      ["#/lamp", "*.lamp"],
+      ["/home/+", "%.home.*"],
+      ["color*", "color.>"],
+      ["*color", "color.>"],
+    ]
+  ) {
+    const hasRemedy = ({ message }: Error) => message.endsWith(`'${meant}', or '\\${text}' for a topic of that name`);
+    assert.throws(() => unescapeFilter(text), hasRemedy, text);
+    assert.equal(unescapeFilter(`\\${text}`), text);
+  }
+  for (const text of ["c++", "issue#7", "a.*.b:*", "\\a"]) assert.equal(unescapeFilter(text), text);
 });
 
 /** Matches by a regular expression, a second implementation of the grammar. */
@@ -152,6 +176,14 @@ Deno.test("a value under several filters is found once", () => {
   assert.deepEqual([...tree.match("a.b")], ["it"]);
   tree.delete("a.*", "it");
   assert.deepEqual([...tree.match("a.b")], ["it"]);
+});
+
+Deno.test("a tree deletes nothing for a filter or a value that it lacks", () => {
+  const tree = new FilterTree<string>();
+  for (const filter of ["a.b.c", "a.b.d"]) tree.add(filter, "it");
+  for (const filter of ["a", "a.b", "a.x.c", "a.b.x", "a.b.c.d", "*"]) assert(!tree.delete(filter, "it"), filter);
+  assert(!tree.delete("a.b.c", "other"));
+  assert.deepEqual([tree.size, [...tree.match("a.b.c")]], [2, ["it"]]);
 });
 
 Deno.test("a value that loses one of the filters * and > keeps the other", () => {

@@ -1,6 +1,6 @@
-/** A publisher leaves no file of a failed event, and replaces no event of another publisher. */
+/** A publisher syncs each event, leaves no file of a failed event, and replaces no event of another publisher. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
 import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -27,6 +27,57 @@ for (const [step, injectFault] of Object.entries(FAULTS)) {
     assert.deepEqual([readPayloads(path), [...Deno.readDirSync(`${path}/tmp`)]], [["stored"], []]);
   });
 }
+
+/** Records the inode of each file or directory whose sync has finished, and each rename, until it is disposed. */
+function recordSyncs(): Disposable & { readonly steps: readonly (number | null | "rename")[] } {
+  const steps: (number | null | "rename")[] = [];
+  const [{ sync }, { renameSync }] = [Deno.FsFile.prototype, Deno];
+  const replaced = new DisposableStack();
+  replaced.use(replaceMethod(Deno.FsFile.prototype, "sync", async function (this: Deno.FsFile) {
+    await sync.call(this);
+    steps.push(this.statSync().ino);
+  }));
+  replaced.use(replaceMethod(Deno, "renameSync", (from, to) => {
+    renameSync(from, to);
+    if (String(to).includes("/events/")) steps.push("rename");
+  }));
+  return Object.assign(replaced, { steps });
+}
+
+const SYNCED_PATHS: Record<string, [options: RawPublishOptions, beforeRename: string[]]> = {
+  "a plain event": [{}, ["events/ID"]],
+  "an event with headers": [{ headers: { a: "1" } }, ["events/ID", "headers/ID", "headers"]],
+  "a linked event": [{ via: ["0".repeat(32)] }, ["events/ID", "via/ID", "via"]],
+  "an event with a key": [{ key: "k" }, ["events/ID", "tmp"]],
+};
+
+for (const [kind, [options, beforeRename]] of Object.entries(SYNCED_PATHS)) {
+  Deno.test(`a publisher syncs ${kind} before its rename, and a new bus before it acknowledges`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(`${directory.path}/bus`);
+    using recorded = recordSyncs();
+    const { id } = await bus.publish("n", "", options);
+    const renamedAt = recorded.steps.indexOf("rename");
+    const findUnsynced = (paths: string[], steps: readonly unknown[]) =>
+      paths.filter((path) => !steps.includes(Deno.statSync(`${directory.path}/bus/${path.replace("ID", id)}`).ino));
+    assert.deepEqual(findUnsynced(beforeRename, recorded.steps.slice(0, renamedAt)), []);
+    assert.deepEqual(findUnsynced(["events", ".", ".."], recorded.steps.slice(renamedAt)), []);
+  });
+}
+
+Deno.test("a publisher syncs nothing for an event with `sync: false`, until a copy of it asks for that", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "", { headers: { a: "0" } });
+  using recorded = recordSyncs();
+  const options = { headers: { a: "1" }, time: "2026-05-03T03:09:37.000000009Z" };
+  const { id } = await bus.publish("n", "", { ...options, sync: false });
+  assert.deepEqual(recorded.steps, ["rename"]);
+  await bus.publish("n", "", options);
+  const paths = [`events/${id}`, "events", `headers/${id}`, "headers"];
+  const inodes = paths.map((path) => Deno.statSync(`${directory.path}/${path}`).ino);
+  assert.deepEqual(new Set(recorded.steps), new Set(["rename", ...inodes]));
+});
 
 Deno.test("a publisher skips a taken name also after it has published many events", async () => {
   using directory = temporaryDirectory();

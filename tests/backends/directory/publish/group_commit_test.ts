@@ -151,3 +151,16 @@ Deno.test("an event that cannot be written does not fail those of other callers"
     "2",
   ]]);
 });
+
+Deno.test("a series that fails does not fail the event of another caller that waits behind it", async () => {
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/headers`, "");
+  await using bus = new DirectoryBus(directory.path);
+  const results = await Promise.allSettled([
+    bus.enqueue("n", "1", { headers: { a: "b" } }),
+    bus.publish("n", "other"),
+    bus.enqueue("n", "2"),
+  ]);
+  assert.deepEqual(results.map(({ status }) => status), ["rejected", "fulfilled", "rejected"]);
+  assert.deepEqual(readPayloads(directory.path), ["other"]);
+});

@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
+import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
 import { listNames, readPayloads } from "../bus_files.ts";
@@ -73,6 +75,22 @@ for (
     assert.deepEqual([listNames(directory.path), [...Deno.readDirSync(`${directory.path}/tmp`)]], [[id], []]);
   });
 }
+
+Deno.test("an event whose ledger cannot be read after its commit has an unknown outcome, and is not lost", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { all } = Sqlite.prototype;
+  {
+    using _ = replaceMethod(Sqlite.prototype, "all", function <Row>(this: Sqlite, ...query: Parameters<typeof all>) {
+      const isCommitted = query[0].includes("FROM staged") && this.get("SELECT 1 FROM staged") !== undefined;
+      if (isCommitted) throw new Error("out of memory");
+      return all.bind(this)<Row>(...query);
+    });
+    await assert.rejects(bus.publish("n", "1", { key: "k" }), { code: "unknown-outcome" });
+  }
+  const { duplicate } = await bus.publish("n", "again", { key: "k" });
+  assert.deepEqual([duplicate, readPayloads(directory.path)], [true, ["1"]]);
+});
 
 Deno.test("a tick fails while a delayed event that is due stays in tmp/", async () => {
   using directory = temporaryDirectory();

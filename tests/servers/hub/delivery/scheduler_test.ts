@@ -16,6 +16,8 @@ realTime.now = () => now;
 class Scene implements AsyncDisposable {
   readonly socket = new ManualSocket();
   readonly stalled: ManualSocket[] = [];
+  /** The times of the events whose latency the scheduler has sampled. */
+  readonly sampled: string[] = [];
   readonly unread = new BacklogBudget(300_000);
   readonly scheduler = new Scheduler({
     distribute: () => this.#distribute(),
@@ -30,6 +32,7 @@ class Scene implements AsyncDisposable {
     const queue: SendQueue = new SendQueue(socket.adapter, {
       writeBudget: new WriteBudget(),
       backlogBudget: this.unread,
+      onSent: (time) => this.sampled.push(time),
       onStall: () => {
         this.stalled.push(socket);
         queue.close();
@@ -39,8 +42,8 @@ class Scene implements AsyncDisposable {
     return queue;
   }
 
-  send(text: string, queue = this.#queue): void {
-    queue.push(createFrame(text));
+  send(text: string, queue = this.#queue, time?: string): void {
+    queue.push(createFrame(text, time));
     this.scheduler.add(queue);
   }
 
@@ -117,6 +120,33 @@ Deno.test("a full socket receives more events once it has sent some", async () =
     await socket.handed(frames);
   }
   assert.deepEqual(socket.frames.map((text) => text[0]), ["a", "b", "c"]);
+});
+
+Deno.test("the latency of a slow client's event is sampled once, when its socket takes the event", async () => {
+  await using scene = new Scene();
+  const socket = new ManualSocket();
+  const queue = scene.createQueue(socket);
+  for (const time of ["t1", "t2", "t3"]) scene.send("a".repeat(40_000), queue, time);
+  await scene.turns(1);
+  socket.release(1);
+  await until("the socket's progress", () => queue.sentBytes === 1);
+  assert.deepEqual(scene.sampled, []);
+  for (const [frames, sampled] of [[2, ["t2"]], [3, ["t2", "t3"]]] as const) {
+    socket.release(socket.bufferedAmount);
+    await socket.handed(frames);
+    assert.deepEqual(scene.sampled, sampled);
+  }
+  scene.send("a", queue, "t4");
+  await scene.turns(1);
+  assert.deepEqual(scene.sampled, ["t2", "t3", "t4"]);
+});
+
+Deno.test("a closed scheduler flushes nothing", async () => {
+  await using scene = new Scene();
+  scene.gather("a");
+  scene.scheduler.close();
+  await scene.turns(2);
+  assert.deepEqual(scene.socket.frames, []);
 });
 
 Deno.test("a socket stalls when it has sent nothing for the time allowed", async () => {

@@ -191,3 +191,12 @@ Deno.test("a queue sends nothing for frames that have all expired, and goes on w
   queue.flush();
   assert.deepEqual(socket.frames, ["next"]);
 });
+
+Deno.test("the frames of an event, and their batch, count their bytes of UTF-8", () => {
+  const parts = { id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "grün", via: ["0".repeat(32)] };
+  const encoded = new FrameCache().event(new RawEvent({ ...parts, payload: new TextEncoder().encode("é") }));
+  const frames = (["none", "position", "via"] as const).map((level) => encoded.frame(level, "p", "ä"));
+  for (const { text, bytes } of [...frames, new BatchCache().join(frames)]) {
+    assert.equal(bytes, new TextEncoder().encode(text).length, text);
+  }
+});

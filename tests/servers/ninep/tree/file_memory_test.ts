@@ -37,8 +37,8 @@ function read(file: Pick<OpenFile, "read">, count: number, offset = 0n): Promise
   );
 }
 
-Deno.test("an open event whose payload was dropped to make room for another one is read again", async () => {
-  const memory = new MemoryBudget(10_000);
+/** Returns a function that opens events of 8,000 bytes, and the ids that have been read from their bus. */
+function prepareEventFiles(memory: MemoryBudget) {
   const looked: string[] = [];
   const catalog = {
     read: ({ id }: { readonly id: string }) => {
@@ -50,6 +50,21 @@ Deno.test("an open event whose payload was dropped to make room for another one 
     await createEventFile(catalog, { id, name: id, time: "2026-05-08T12:34:56Z", topic: "n", bytes: 8000 }).open(
       how(memory),
     );
+  return { open, looked };
+}
+
+Deno.test("the open event that was read longest ago is dropped first", async () => {
+  const { open, looked } = prepareEventFiles(new MemoryBudget(20_000));
+  const [a, b] = [await open("a"), await open("b")];
+  await read(a, 1);
+  await open("c");
+  for (const file of [a, b]) await read(file, 1);
+  assert.deepEqual(looked, ["a", "b", "c", "b"]);
+});
+
+Deno.test("an open event whose payload was dropped to make room for another one is read again", async () => {
+  const memory = new MemoryBudget(10_000);
+  const { open, looked } = prepareEventFiles(memory);
   const a = await open("a");
   assert.equal(await read(a, 3), "aaa");
   const b = await open("b");

@@ -1,0 +1,169 @@
+/** The requests that a client sends for its subscriptions, and which of the hub's messages each subscriber receives. */
+import assert from "node:assert/strict";
+import { HubBus, type RawSubscription } from "../../../lib/backends/mod.ts";
+import { createEvent, getTime, type Peer, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
+import { within } from "../../support/deadline.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
+import { Recorder } from "./recorder.ts";
+import { readTexts, testBothViews } from "./views.ts";
+
+/** Returns the payload of the next `__subscribe`, without the field that only a `HubBus` sends. */
+async function acceptRequest(peer: Peer, position?: string): Promise<unknown> {
+  const { via: _, ...payload } = Object(await peer.accept(position));
+  return payload;
+}
+
+/** Accepts the first request of a client, and waits until its subscriptions are ready. */
+async function acceptAll(hub: ScriptedHub, ...subscriptions: Pick<RawSubscription, "ready">[]): Promise<Peer> {
+  const peer = await hub.next();
+  await peer.accept("p0");
+  await within(Promise.all(subscriptions.map(({ ready }) => ready)), "readiness");
+  return peer;
+}
+
+testBothViews("shares a request only among subscriptions from now, or after one position", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const after = { after: "p1" };
+  for (const filter of ["a", "b"]) {
+    view.subscribe(filter);
+    view.subscribe(filter, { from: after });
+    view.subscribe(filter, { from: { last: 1 } });
+    view.subscribe(filter, { from: after, until: "now" });
+  }
+  const peer = await hub.next();
+  for (
+    const expected of [
+      { topic: ["a", "b"], replay: 0 },
+      { topic: ["a", "b"], ...after },
+      ...["a", "b"].flatMap((filter) => [{ topic: [filter], replay: 1 }, { topic: [filter], ...after, until: "now" }]),
+    ]
+  ) assert.deepEqual(await acceptRequest(peer, "p1"), expected);
+});
+
+testBothViews("drops an event whose time to live has run out on its way", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const events = view.subscribe("n");
+  const peer = await acceptAll(hub, events);
+  peer.send({ ...createEvent("n", 1), expires_in_ms: 0 }, { ...createEvent("n", 2), expires_in_ms: 3_600_000 });
+  assert.deepEqual(await readTexts(events, 1), ["2"]);
+});
+
+Deno.test("a client passes on no expired event, unless the subscriber asks for those", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  await using bus = new HubBus(hub.url);
+  recorder.subscribe("n");
+  const peers = [await acceptAll(hub)];
+  const events = bus.subscribe("n", { includeExpired: true });
+  peers.push(await acceptAll(hub, events));
+  for (const peer of peers) peer.send({ ...createEvent("n", 1), expires_in_ms: 0 }, createEvent("n", 2));
+  await recorder.until("n 2");
+  assert.deepEqual([recorder.events, await takeTexts(events, 2)], [["n 2"], ["1", "2"]]);
+});
+
+testBothViews("asks again for no events, when the connection closes between now and now", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const events = view.subscribe("n", { until: "now", onGap: REJECT_ON_LOSS.onGap });
+  const first = await hub.next();
+  first.send({ type: "__position", payload: { ref: (await first.expect("__subscribe")).ref } });
+  await within(events.ready, "readiness");
+  first.close();
+  const second = await hub.next();
+  const { payload, ref } = await second.expect("__subscribe");
+  assert.partialDeepStrictEqual(payload, { replay: 0, until: "now" });
+  second.send({ type: "__ended", payload: { ref } });
+  assert.equal((await within(events.next(), "the end")).done, true);
+});
+
+for (const code of ["unavailable", "closed"]) {
+  testBothViews(`resumes a replay that has begun, and then failed with the code ${code}`, async (connect) => {
+    await using hub = new ScriptedHub();
+    await using view = connect(hub.url);
+    const events = view.subscribe("n", { from: "start" });
+    const peer = await hub.next();
+    const request = await peer.expect("__subscribe");
+    peer.replay(request, 1);
+    peer.send({ type: "__error", payload: { code, reason: "the bus is away", topic: ["n"], ref: request.ref } });
+    assert.deepEqual(await acceptRequest(peer, "p1"), { topic: ["n"], after: "p1" });
+    peer.events(2);
+    assert.deepEqual(await readTexts(events, 2), ["1", "2"]);
+  });
+}
+
+Deno.test("a client finds the subscription that the hub refuses, if the hub does not name it", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  for (const filter of ["a", "b", "c"]) recorder.subscribe(filter);
+  const peer = await hub.next();
+  await peer.refuse("too many filters");
+  assert.deepEqual(await peer.accept("p0"), { topic: ["a"], replay: 0 });
+  assert.deepEqual(await peer.refuse("too many filters"), { topic: ["b", "c"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["b"], replay: 0 });
+  await peer.refuse("too many filters");
+  await recorder.until("refused");
+  assert.deepEqual(recorder.told, ["opened", "refused c: refused"]);
+});
+
+Deno.test("a client reports one gap for one lost connection to a bus that stores no events", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  const first = await hub.next();
+  await first.accept();
+  first.close();
+  const second = await hub.next();
+  await second.accept();
+  second.send({ type: "__position", payload: {} });
+  second.events(1);
+  await recorder.until("n 1");
+  assert.equal(recorder.told.filter((line) => line.startsWith("missed")).length, 1);
+});
+
+Deno.test("a HubBus reports an interruption at a reconnect, and none at its first connection", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  let interruptions = 0;
+  const first = await acceptAll(hub, bus.subscribe("n", { onInterrupted: () => void interruptions++ }));
+  assert.equal(interruptions, 0);
+  first.close();
+  await acceptAll(hub);
+  assert.equal(interruptions, 1);
+});
+
+testBothViews("gives a gap and a revocation only to the filters they concern", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const [concerned, other] = ["a", "n"].map((filter) => view.subscribe(filter, { onGap: REJECT_ON_LOSS.onGap }));
+  const peer = await acceptAll(hub, concerned, other);
+  peer.send(
+    { type: "__gap", payload: { at: "1", time: getTime(1), topics: ["a", "b"], position: "p1", reason: "removed" } },
+    { type: "__revoked", payload: { topic: "a", code: "forbidden", reason: "the token has changed" } },
+  );
+  peer.events(2);
+  assert.deepEqual(await readTexts(other, 1), ["2"]);
+  await assert.rejects(concerned.next(), { name: "GapError", topics: ["a"] });
+  await assert.rejects(concerned.next(), { code: "forbidden", message: /the token has changed/ });
+});
+
+testBothViews("reports the time of its oldest unread event, and then that it has none", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const events = view.subscribe("n");
+  const peer = await acceptAll(hub, events);
+  peer.events(1, 2);
+  assert.deepEqual((await peer.expect("__unread")).payload, { topic: [], time: getTime(1) });
+  await readTexts(events, 2);
+  // A report may have been on its way.
+  while (Object((await peer.expect("__unread")).payload).time !== undefined);
+});
+
+Deno.test("a subscription that is added to a closed client fails", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  await recorder.client.close();
+  recorder.subscribe("n");
+  await assert.rejects(within(recorder.waitUntilSubscribed(), "the error"), { code: "closed" });
+});

@@ -1,0 +1,332 @@
+/** The subscriptions that a backend gets from `LogSubscriptions`, on a log whose tail and reads a test controls. */
+import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import { setImmediate } from "node:timers/promises";
+import type { Entry, Log, Page, RawSubscribeOptions, RawSubscription } from "../../../../lib/backends/mod.ts";
+import { LogSubscriptions, RawEvent, type TailListener, Tails } from "../../../../lib/backends/mod.ts";
+import { GapError } from "../../../../mod.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { awaitReady, REJECT_ON_LOSS, take } from "../../../support/reading.ts";
+
+const MIB = 1024 * 1024;
+
+function toKey(offset: number): { id: string; time: string } {
+  return { id: `${offset}`, time: `2026-05-08T12:00:00.${`${offset}`.padStart(9, "0")}Z` };
+}
+
+/** A log in an array. An offset is the number of entries before it, and an event's id is the offset after it. */
+class ScriptedLog implements Disposable {
+  /** The arguments of each scan that had entries to read. */
+  readonly scans: [after: number, end: number, hadEvents: boolean][] = [];
+  /** The running tails, each with the filters that it follows. */
+  readonly tails = new Map<TailListener<number>, readonly string[]>();
+  /** Rejecting it ends the tails. */
+  readonly failure = Promise.withResolvers<void>();
+  /** A new tail and each scan wait for this. */
+  gate: Promise<void> | undefined;
+  load: Log<number>["load"];
+  readonly #entries: Entry<number>[] = [];
+  readonly #subscriptions = new LogSubscriptions();
+  readonly #tails: Tails<number>;
+  #reported = 0;
+
+  constructor({ filtersAtServer = false } = {}) {
+    this.#tails = new Tails(async (listener, signal, filters) => {
+      await this.gate;
+      this.tails.set(listener, filters);
+      signal.addEventListener("abort", () => this.tails.delete(listener));
+      listener.start(this.#reported);
+      await this.failure.promise;
+    }, { filtersAtServer });
+  }
+
+  /** Stores events, of which the tails know nothing yet. */
+  store(count: number, payload = new Uint8Array(0)): void {
+    for (let i = 0; i < count; i++) this.#add((key) => new RawEvent({ ...key, topic: "n", payload }));
+  }
+
+  /** Stores references to events, one for each topic. */
+  storeReferences(...topics: (string | undefined)[]): void {
+    for (const topic of topics) this.#add((key) => ({ ...key, topic, isRemoved: false }));
+  }
+
+  #add(createContent: (key: ReturnType<typeof toKey>) => Entry<number>["content"]): void {
+    const offset = this.#entries.length + 1;
+    this.#entries.push({ offset, content: createContent(toKey(offset)) });
+  }
+
+  /** Gives the tails the entries up to an offset. */
+  report(reached = this.#entries.length): void {
+    this.#append({ entries: this.#entries.slice(this.#reported, reached), reached });
+  }
+
+  /** Gives the tails a gap in place of the entries that they lack. A scan still finds these entries. */
+  reportGap(): void {
+    const reached = this.#entries.length;
+    const content = new GapError("log", { after: undefined, until: toKey(reached) });
+    this.#append({ entries: [{ offset: reached, content }], reached });
+  }
+
+  #append(page: Page<number>): void {
+    this.#reported = page.reached;
+    for (const tail of this.tails.keys()) tail.append(page);
+  }
+
+  publish(count: number, payload?: Uint8Array<ArrayBuffer>): void {
+    this.store(count, payload);
+    this.report();
+  }
+
+  subscribe(options: RawSubscribeOptions = {}, filters = [">"]): RawSubscription {
+    const { from } = options;
+    const after = from === "start" ? 0 : typeof from === "object" && "after" in from ? Number(from.after) : undefined;
+    return this.#subscriptions.add({
+      filters,
+      options: { ...REJECT_ON_LOSS, ...options },
+      open: () => ({
+        name: "log",
+        tails: this.#tails,
+        compare: (a, b) => a - b,
+        format: String,
+        head: () => Promise.resolve(this.#entries.length),
+        locate: (head) => Promise.resolve({ after: after ?? head }),
+        scan: (...range) => this.#scan(...range),
+        load: this.load,
+      }),
+    });
+  }
+
+  /** Subscribes, and waits until the subscription takes its events from the tail. */
+  async follow(options?: RawSubscribeOptions): Promise<RawSubscription> {
+    const subscription = await awaitReady(this.subscribe(options));
+    await setImmediate();
+    return subscription;
+  }
+
+  async *#scan(after: number, end: number, hadEvents: boolean): AsyncIterable<Page<number>> {
+    if (after >= end) return;
+    this.scans.push([after, end, hadEvents]);
+    await this.gate;
+    yield { entries: this.#entries.slice(after, end), reached: end };
+  }
+
+  [Symbol.dispose](): void {
+    this.#subscriptions.cancelAll();
+  }
+}
+
+async function takeIds(subscription: RawSubscription, count: number): Promise<number[]> {
+  return (await take(subscription, count)).map(({ id }) => Number(id));
+}
+
+Deno.test("a subscription is ready only once its tail has started, and begins where the tail does", async () => {
+  using log = new ScriptedLog();
+  log.publish(2);
+  const gate = Promise.withResolvers<void>();
+  log.gate = gate.promise;
+  const events = log.subscribe();
+  assert.equal(await Promise.race([events.ready, setImmediate("pending")]), "pending");
+  gate.resolve();
+  await within(events.ready, "readiness");
+  assert.equal(events.position, "2");
+  log.publish(1);
+  assert.deepEqual(await takeIds(events, 1), [3]);
+});
+
+Deno.test("a subscriber that keeps up never reads the log, also with an event above the queue's limit", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  for (let id = 1; id < 10; id += 3) {
+    log.publish(3, new Uint8Array(MIB));
+    assert.deepEqual(await takeIds(events, 3), [id, id + 1, id + 2]);
+  }
+  log.publish(1, new Uint8Array(5 * MIB));
+  assert.deepEqual([await takeIds(events, 1), events.position, log.scans], [[10], "10", []]);
+});
+
+Deno.test("a subscriber that falls behind reads the log from its position, then live events again", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  log.publish(1);
+  await take(events, 1);
+  log.publish(5, new Uint8Array(MIB));
+  assert.deepEqual([events.position, events.unreadTime], ["1", toKey(2).time]);
+  assert.deepEqual(await takeIds(events, 5), [2, 3, 4, 5, 6]);
+  log.publish(1);
+  assert.deepEqual(await takeIds(events, 1), [7]);
+  assert.deepEqual([log.scans, events.position, events.unreadTime], [[[1, 6, true]], "7", undefined]);
+});
+
+for (const [amount, bytes, rescans] of [["few", 0, []], ["too many", 2 * MIB, [[2, 5, true]]]] as const) {
+  Deno.test(`a subscriber receives live events after the stored ones when ${amount} come during a read`, async () => {
+    using log = new ScriptedLog();
+    await log.follow();
+    log.publish(2);
+    const gate = Promise.withResolvers<void>();
+    log.gate = gate.promise;
+    const events = await log.follow({ from: "start" });
+    log.publish(3, new Uint8Array(bytes));
+    gate.resolve();
+    for (const id of [1, 2, 3, 4, 5]) assert.deepEqual([await takeIds(events, 1), events.position], [[id], `${id}`]);
+    assert.deepEqual(log.scans, [[0, 2, false], ...rescans]);
+  });
+}
+
+Deno.test("a subscriber that resumes ahead of the tail gets no event from before its position", async () => {
+  using log = new ScriptedLog();
+  log.store(3);
+  const events = await log.follow({ from: { after: "2" } });
+  const next = takeIds(events, 1);
+  log.report(1);
+  assert.deepEqual([events.position, events.caughtUp], ["2", false]);
+  log.report(2);
+  assert.deepEqual([events.position, events.caughtUp], ["2", true]);
+  log.report();
+  assert.deepEqual([await next, events.position], [[3], "3"]);
+});
+
+Deno.test("a cancelled subscription keeps the position before its unread events", async () => {
+  using log = new ScriptedLog();
+  await log.follow();
+  log.publish(2);
+  const [replaying, live, idle] = [await log.follow({ from: "start" }), await log.follow(), await log.follow()];
+  await idle.return();
+  log.publish(2);
+  await Promise.all([take(replaying, 1), take(live, 1)]);
+  await Promise.all([replaying.return(), live.return()]);
+  log.publish(1);
+  assert.deepEqual([replaying.position, live.position, idle.position], ["1", "3", "2"]);
+});
+
+Deno.test("a gap of the tail reaches only the subscribers that are level with the tail", async () => {
+  using log = new ScriptedLog();
+  const level = await log.follow();
+  log.publish(1);
+  await take(level, 1);
+  log.store(2);
+  const ahead = await log.follow({ from: { after: "2" } });
+  const gate = Promise.withResolvers<void>();
+  log.gate = gate.promise;
+  const replaying = await log.follow({ from: "start" });
+  log.reportGap();
+  gate.resolve();
+  await assert.rejects(take(level, 1), { name: "GapError", until: toKey(3) });
+  assert.deepEqual([level.position, await takeIds(ahead, 1), await takeIds(replaying, 3)], ["3", [3], [1, 2, 3]]);
+});
+
+Deno.test("after an interruption, only a subscriber that is ahead of the tail looks in the log again", async () => {
+  using log = new ScriptedLog();
+  let interruptions = 0;
+  const onInterrupted = () => void interruptions++;
+  log.store(3);
+  const level = await log.follow({ from: { after: "1" }, onInterrupted });
+  const ahead = await log.follow({ from: { after: "2" }, onInterrupted });
+  log.report(1);
+  for (const tail of log.tails.keys()) tail.reportInterruption();
+  log.report();
+  assert.deepEqual([await takeIds(level, 2), await takeIds(ahead, 1)], [[2, 3], [3]]);
+  assert.deepEqual([interruptions, log.scans], [2, [[2, 3, true]]]);
+});
+
+Deno.test("a subscriber reads the events from the log that a restarted tail has skipped", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  log.store(2);
+  for (const tail of log.tails.keys()) tail.start(2);
+  assert.deepEqual([await takeIds(events, 2), log.scans], [[1, 2], [[0, 2, false]]]);
+});
+
+Deno.test("a subscriber waits before it loads an event again, and skips an entry that is not an event", async () => {
+  using log = new ScriptedLog();
+  const results: ("later" | "none")[] = ["none", "later"];
+  log.load = ({ id, time }) => results.shift() ?? new RawEvent({ id, time, topic: "n", payload: new Uint8Array(0) });
+  const events = await log.follow();
+  log.storeReferences("n", "n");
+  log.report();
+  const next = takeIds(events, 1);
+  await until("the failed load", () => results.length === 0);
+  assert.deepEqual([events.position, events.caughtUp], ["1", false]);
+  assert.deepEqual(await next, [2]);
+});
+
+for (const [second, topics] of [["b", ["a", "b"]], [undefined, undefined]] as const) {
+  Deno.test(`consecutive removed events are one gap, with ${topics ? "their" : "no"} topics`, async () => {
+    using log = new ScriptedLog();
+    log.load = () => "gone";
+    const events = await log.follow();
+    log.store(1);
+    log.storeReferences("a", second, "a");
+    log.publish(1);
+    await take(events, 1);
+    await assert.rejects(take(events, 1), { name: "GapError", after: "1", until: toKey(4), topics });
+    assert.deepEqual([events.position, await takeIds(events, 1)], ["4", [5]]);
+  });
+}
+
+Deno.test("a live subscription fails when its tail fails, at the position before its unread events", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  log.publish(1);
+  log.failure.reject(new Error("the store is gone"));
+  await until("the end of the tail", () => log.tails.size === 0);
+  await assert.rejects(events.next(), /the store is gone/);
+  assert.deepEqual([events.position, (await events.next()).done], ["0", true]);
+});
+
+Deno.test("a tail stops with its last subscription, and the next subscription starts a new one", async () => {
+  using log = new ScriptedLog();
+  const [first, second] = [await log.follow(), await log.follow()];
+  await first.return();
+  assert.equal(log.tails.size, 1);
+  await second.return();
+  assert.equal(log.tails.size, 0);
+  const third = await log.follow();
+  log.publish(1);
+  assert.deepEqual(await takeIds(third, 1), [1]);
+});
+
+Deno.test("subscriptions share a filtered tail that covers them, and one tail for all events beyond 16", async () => {
+  using log = new ScriptedLog({ filtersAtServer: true });
+  const others = Array.from({ length: 15 }, (_, index) => `b.${index}`);
+  const narrow = await awaitReady(log.subscribe({}, ["a.>"]));
+  for (const filter of ["a.b", ...others, "c", "d"]) await log.subscribe({}, [filter]).ready;
+  assert.deepEqual([...log.tails.values()].flat(), ["a.>", ...others, ">"]);
+  // Such a tail cannot know whether the bus has newer events of other topics.
+  assert.equal(narrow.caughtUp, undefined);
+});
+
+for (const [kind, filters] of [["*", ["*"]], ["65 filters", Array.from({ length: 65 }, (_, i) => `${i}`)]] as const) {
+  Deno.test(`a subscription to ${kind} gets a tail for all events`, async () => {
+    using log = new ScriptedLog({ filtersAtServer: true });
+    await log.subscribe({}, [...filters]).ready;
+    assert.deepEqual([...log.tails.values()], [[">"]]);
+  });
+}
+
+Deno.test("a live event does not keep the larger buffer of its payload in memory", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  log.publish(1, Uint8Array.of(1, 2, 3).subarray(1));
+  const [{ payload }] = await take(events, 1);
+  assert.deepEqual([...new Uint8Array(payload.buffer)], [2, 3]);
+});
+
+Deno.test("no subscriber counts as caught up while it has yet to be woken for an event", async () => {
+  using log = new ScriptedLog();
+  // So many subscribers are woken in several turns.
+  const subscriptions = await Promise.all(Array.from({ length: 1000 }, () => log.follow()));
+  const received = subscriptions.map((events) => takeIds(events, 1));
+  assert(subscriptions.every(({ caughtUp }) => caughtUp));
+  log.publish(1);
+  assert(!subscriptions.some(({ caughtUp }) => caughtUp));
+  assert.deepEqual(new Set((await Promise.all(received)).flat()), new Set([1]));
+});
+
+Deno.test("a subscription that has ended leaves no listener on its signal", async () => {
+  using log = new ScriptedLog();
+  const { signal } = new AbortController();
+  const events = await log.follow({ signal });
+  assert.equal(getEventListeners(signal, "abort").length, 1);
+  await events.return();
+  assert.equal(getEventListeners(signal, "abort").length, 0);
+});
