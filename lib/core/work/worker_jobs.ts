@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { PendingRead } from "../bus/subscription/subscription.ts";
 import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { isExpired } from "../event/headers.ts";
@@ -16,12 +17,6 @@ export const LEAVE_TIMEOUT_MS = 5000;
 const UNANSWERED = { type: "abandon", reason: "the loop over the jobs ended before it acknowledged this job" } as const;
 
 const DONE = { done: true, value: undefined } as const;
-
-/** A call of `next()` that waits for a job. */
-interface PendingRead {
-  resolve(result: IteratorResult<RawJob, undefined>): void;
-  reject(error: unknown): void;
-}
 
 /** The methods of a group that {@linkcode WorkerJobs} needs. */
 export interface JobSource {
@@ -47,7 +42,7 @@ export class WorkerJobs implements Jobs {
   /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */
   #handedOut: RawJob[] | undefined;
   readonly #prefetched: RawJob[] = [];
-  readonly #pendingReads: PendingRead[] = [];
+  readonly #pendingReads: PendingRead<RawJob>[] = [];
   readonly #cancelled = new AbortController();
   /** Aborted when the worker is cancelled or has failed. */
   readonly signal = this.#cancelled.signal;

@@ -204,15 +204,6 @@ export function isInFuture(time: string): boolean {
   return parseEpochMs(time) > Date.now() + MAX_SKEW_MS;
 }
 
-/**
- * Returns text that sorts before every time in a given millisecond: the millisecond's own time, without the `Z`.
- *
- * @param milliseconds milliseconds since 1970-01-01T00:00:00Z
- */
-export function formatMillisecondPrefix(milliseconds: number): string {
-  return new Date(milliseconds).toISOString().slice(0, -1);
-}
-
 /** Returns the earliest of some times of events, without those that are empty or `undefined`. */
 export function findEarliestTime(times: Iterable<string | undefined>): string | undefined {
   let earliest: string | undefined;

@@ -7,7 +7,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { formatMillisecondPrefix } from "../../../platform/time/clock.ts";
+import { formatTime } from "../../../platform/time/clock.ts";
 
 const ID_PATTERN = /^(\d{1,20})-(\d{1,20})$/;
 
@@ -54,10 +54,9 @@ export function isAfterId(id: string, other: string): boolean {
 /** Returns the time of an entry, as events have it. */
 export function idToTime(id: string): string {
   const [milliseconds, number] = id.split("-").map(Number);
-  const prefix = formatMillisecondPrefix(Math.min(milliseconds, MAX_MILLISECONDS));
   // Another program may choose any number.
   const nanoseconds = Math.min(number, NANOSECONDS_PER_MS - 1);
-  return `${prefix}${String(nanoseconds).padStart(6, "0")}Z`;
+  return formatTime(BigInt(Math.min(milliseconds, MAX_MILLISECONDS)) * 1_000_000n + BigInt(nanoseconds));
 }
 
 /**

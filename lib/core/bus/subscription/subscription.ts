@@ -36,7 +36,8 @@ export function estimateQueuedBytes(delivery: EventOrError): number {
   return (delivery instanceof Error ? 0 : delivery.payload.length) + EVENT_OVERHEAD_BYTES;
 }
 
-interface PendingRead<Event> {
+/** A call of `next()` that waits. */
+export interface PendingRead<Event> {
   resolve(result: IteratorResult<Event, undefined>): void;
   reject(error: unknown): void;
 }
