@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { FilterError } from "../../mod.ts";
 import { parseSearch } from "../../lib/dashboard/events/search.ts";
-import { appendMembers, formatEnvelope } from "../../lib/protocols/hub/envelope.ts";
+import { appendFields, formatEnvelope } from "../../lib/protocols/hub/envelope.ts";
 
 const MEMBERS = JSON.stringify({ at: "2026-12-01T08:00:00.000000000Z-at", time: "2026-12-01T08:00:00.000000000Z" });
 
 /** Returns whether a search finds an event. */
 function finds(search: string, topic: string, payload: string | Uint8Array, headers?: Record<string, string>): boolean {
   const bytes = typeof payload === "string" ? new TextEncoder().encode(payload) : payload;
-  return parseSearch(search).matches(topic, appendMembers(formatEnvelope({ topic, payload: bytes, headers }), MEMBERS));
+  return parseSearch(search).matches(topic, appendFields(formatEnvelope({ topic, payload: bytes, headers }), MEMBERS));
 }
 
 Deno.test("an empty search finds every event", () => {

@@ -8,7 +8,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { computeDeadline, isHeaders } from "../../core/event/headers.ts";
 import { typeAndIdToTopic } from "../../core/event/topic.ts";
-import { extractRawMember, keepJsonText } from "../../platform/encoding/json.ts";
+import { extractRawField, keepJsonText } from "../../platform/encoding/json.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import {
@@ -37,7 +37,7 @@ export interface ReceivedEnvelope extends Envelope {
   readonly deadline?: number;
 }
 
-type MemberPath = readonly [string, ...string[]];
+type FieldPath = readonly [string, ...string[]];
 
 /** An event from a hub. */
 export interface ReceivedEvent {
@@ -78,9 +78,9 @@ export function toBusError(hub: string, { code, reason, refused }: HubPayload<"_
  * @returns `undefined` if the value is not an envelope
  */
 export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined {
-  const members = toRecord(value);
-  const { type, id = "", payload = null, payload_base64, via, at, time, position, original_time, ref } = members;
-  const headers = isHeaders(members.headers) ? members.headers : undefined;
+  const fields = toRecord(value);
+  const { type, id = "", payload = null, payload_base64, via, at, time, position, original_time, ref } = fields;
+  const headers = isHeaders(fields.headers) ? fields.headers : undefined;
   if (typeof type !== "string" || type === "" || typeof id !== "string") return undefined;
   if (payload_base64 !== undefined && typeof payload_base64 !== "string") return undefined;
   if (at !== undefined && typeof at !== "string") return undefined;
@@ -97,7 +97,7 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
     original_time: typeof original_time === "string" ? original_time : undefined,
     via: isVia(via) ? via : undefined,
     headers,
-    deadline: computeDeadline(members.expires_in_ms, headers),
+    deadline: computeDeadline(fields.expires_in_ms, headers),
   };
 }
 
@@ -108,7 +108,7 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
  * @param path the fields of the message that lead to the payload, if the envelope is nested
  * @throws {BusError} If the envelope is not one of a hub.
  */
-export function toEventParts(hub: string, event: ReceivedEvent, path?: MemberPath): EventParts {
+export function toEventParts(hub: string, event: ReceivedEvent, path?: FieldPath): EventParts {
   const { at: id, time, original_time: originalTime, via, headers, deadline } = event.envelope;
   if (id === undefined || time === undefined) {
     throw new BusError("failed", `${hub} sent an event without "at" and "time", so it is not a hub`);
@@ -123,9 +123,9 @@ export function toEventParts(hub: string, event: ReceivedEvent, path?: MemberPat
 }
 
 /** Returns the bytes of a payload. `JSON.parse` may have changed its numbers, so it reads those from the text. */
-export function decodeExactPayload({ envelope, text }: ReceivedEvent, path: MemberPath = ["payload"]): Uint8Array {
+export function decodeExactPayload({ envelope, text }: ReceivedEvent, path: FieldPath = ["payload"]): Uint8Array {
   const { payload, payload_base64, headers } = envelope;
-  const readText = () => path.reduce((outer, name) => extractRawMember(outer, name) ?? "", text);
+  const readText = () => path.reduce((outer, name) => extractRawField(outer, name) ?? "", text);
   const decoded = decodeEnvelopePayload({ payload: keepJsonText(payload, readText), payload_base64, headers });
   return typeof decoded === "string" ? utf8.encode(decoded) : decoded;
 }

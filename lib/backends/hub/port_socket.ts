@@ -23,7 +23,7 @@ import {
   VERSION_MISMATCH,
 } from "../../protocols/hub/agreement.ts";
 import { CLOSE_TRY_AGAIN_LATER, CLOSE_UNAUTHORIZED, CLOSE_VERSION_MISMATCH } from "../../protocols/hub/close_codes.ts";
-import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
+import { formatHubMessage, isClientMessageType, readFields } from "../../protocols/hub/message.ts";
 import { parseIncoming } from "./incoming.ts";
 
 /** The `readyState` of a socket during its handshake. */
@@ -115,7 +115,7 @@ export class PortSocket {
 
   #answerRequest({ type, payload, ref }: Envelope): void {
     if (!isClientMessageType(type)) return;
-    const { topic, replay } = readMembers<"__subscribe">(payload);
+    const { topic, replay } = readFields<"__subscribe">(payload);
     if (type === "__ping") this.#deliver(formatHubMessage("__pong", payload));
     else if (type === "__subscribe" && replay === 0) this.#deliver(formatHubMessage("__subscribed", { ref, topic }));
     else if (type === "__inbox") this.#deliver(formatHubMessage(type, { ref, prefix: REPLY_PREFIX }));

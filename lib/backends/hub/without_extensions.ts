@@ -23,7 +23,7 @@ const REQUEST_EXTENSIONS: { readonly [Type in ClientMessageType]?: string } = {
 };
 
 /** The fields of an envelope that must not be left out, with their names in errors. */
-const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
+const EXTENSION_FIELDS: { readonly [Field in keyof Envelope]?: string } = {
   headers: "headers",
   due: "delayed events",
   cron: "recurring events",
@@ -77,9 +77,9 @@ export function toBasicFrame(server: string, topic: string, envelope: string): s
   const event = toReceivedEvent(toReceivedEnvelope(sent), envelope);
   const headers = event?.envelope.headers;
   // The quotes of a string in the frame replace the text mark.
-  const members: Record<string, unknown> = { ...sent, headers: headers && removeTextMark(headers) };
-  for (const [member, extension] of Object.entries(EXTENSION_MEMBERS)) {
-    if (members[member] !== undefined) return createRefusal(extension);
+  const fields: Record<string, unknown> = { ...sent, headers: headers && removeTextMark(headers) };
+  for (const [field, extension] of Object.entries(EXTENSION_FIELDS)) {
+    if (fields[field] !== undefined) return createRefusal(extension);
   }
   const payload = event && tryOrUndefined(() => decodeExactPayload(event));
   return (payload && formatBasicEnvelope({ topic, payload, headers })) ??

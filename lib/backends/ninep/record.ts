@@ -81,6 +81,6 @@ export function parseBounds(line: Uint8Array, address: string): { position?: Pos
   throw new BusError("failed", `${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 
-function toOptionalString(member: unknown): string | undefined {
-  return typeof member === "string" ? member : undefined;
+function toOptionalString(field: unknown): string | undefined {
+  return typeof field === "string" ? field : undefined;
 }

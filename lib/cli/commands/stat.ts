@@ -73,13 +73,13 @@ export async function run(args: readonly string[]): Promise<number> {
     ...totals ?? describeCounts(await countByReplay(bus, [">"], onMissing).catch(reportBusError)),
     cursors: bus.listCursors?.(),
   };
-  const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
+  const lines = Object.entries(description).flatMap(([name, value]) => formatField(name, value));
   await printResult(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
   return status;
 }
 
 /** Formats a field. Each cursor has a line. */
-function formatMember(name: string, value: Description[string]): string[] {
+function formatField(name: string, value: Description[string]): string[] {
   if (value === undefined) return [];
   if (typeof value !== "object") return [`${name.padEnd(9)} ${value}\n`];
   return value.map(({ path, changed }) => `cursor    ${changed} ${toPrintable(path)}\n`);

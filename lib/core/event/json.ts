@@ -47,7 +47,7 @@ export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
  * @returns the line, without a newline
  */
 export function encodeEventJson(event: RawEvent, encoding?: PayloadEncoding): Uint8Array {
-  return encodeEnvelope(event, formatPayloadMembers(event, encoding));
+  return encodeEnvelope(event, formatPayloadFields(event, encoding));
 }
 
 /**
@@ -58,13 +58,13 @@ export function encodeEventJson(event: RawEvent, encoding?: PayloadEncoding): Ui
  * @returns the line, without a newline
  */
 export function encodeEventBase64Json(event: RawEvent): Uint8Array {
-  const payload = formatBase64Member(event.payload);
+  const payload = formatBase64Field(event.payload);
   return encodeEnvelope(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
 }
 
-function encodeEnvelope({ id, time, topic, headers, originalTime }: RawEvent, members: string): Uint8Array {
-  const optionalMembers = `${formatHeadersMember(headers)}${formatOriginalTimeMember(originalTime)}`;
-  return encodeTerminalSafeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${optionalMembers}}`);
+function encodeEnvelope({ id, time, topic, headers, originalTime }: RawEvent, fields: string): Uint8Array {
+  const optionalFields = `${formatHeadersField(headers)}${formatOriginalTimeField(originalTime)}`;
+  return encodeTerminalSafeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${fields}${optionalFields}}`);
 }
 
 /**
@@ -95,32 +95,32 @@ function toUnicodeEscape(character: string): string {
  * `@default for the reader of encodeEventJson`
  * @returns the fields, without braces around them
  */
-export function formatPayloadMembers(
+export function formatPayloadFields(
   { payload, headers }: EventContent,
   encoding: PayloadEncoding = "auto",
   isLossless: (text: string) => boolean = isLosslessAsJsonLine,
 ): string {
   if (encoding !== "auto") {
     const text = encoding === "text" ? readText(payload) : undefined;
-    return text === undefined ? formatBase64Member(payload) : `"payload_text":${JSON.stringify(text)}`;
+    return text === undefined ? formatBase64Field(payload) : `"payload_text":${JSON.stringify(text)}`;
   }
   const readable = readPayload(payload, headers);
   if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
-    return `"payload":null,${formatBase64Member(payload)}`;
+    return `"payload":null,${formatBase64Field(payload)}`;
   }
   const { text, json } = readable;
   if (json === undefined) {
-    const member = `"payload":${JSON.stringify(text)}`;
+    const field = `"payload":${JSON.stringify(text)}`;
     // A reader would add quotes to malformed JSON, since it arrives as a string.
-    return isJsonMediaType(headers?.["content-type"] ?? "") ? `${member},${formatBase64Member(payload)}` : member;
+    return isJsonMediaType(headers?.["content-type"] ?? "") ? `${field},${formatBase64Field(payload)}` : field;
   }
   const { value } = json;
   const wellFormed = replaceLoneSurrogates(text);
-  const member = `"payload":${toSingleLineJson(wellFormed)}`;
+  const field = `"payload":${toSingleLineJson(wellFormed)}`;
   const isRestorable = typeof value === "string"
     ? jsonToPayload(value, markText(value, headers)) === text
     : isLossless(text);
-  return wellFormed === text && isRestorable ? member : `${member},${formatBase64Member(payload)}`;
+  return wellFormed === text && isRestorable ? field : `${field},${formatBase64Field(payload)}`;
 }
 
 /** Whether `parseEventLine` returns a JSON payload unchanged. It keeps the characters that the line has. */
@@ -138,7 +138,7 @@ export function toSingleLineJson(json: string): string {
 }
 
 /** Formats a payload as the field that holds each of its bytes. */
-function formatBase64Member(payload: Uint8Array | string): string {
+function formatBase64Field(payload: Uint8Array | string): string {
   return `"payload_base64":"${encodeBase64(typeof payload === "string" ? utf8.encode(payload) : payload)}"`;
 }
 
@@ -147,7 +147,7 @@ function formatBase64Member(payload: Uint8Array | string): string {
  *
  * @returns a comma and the field; an empty text if there are none
  */
-export function formatHeadersMember(headers: EventHeaders | undefined): string {
+export function formatHeadersField(headers: EventHeaders | undefined): string {
   return headers === undefined ? "" : `,"headers":${JSON.stringify(headers)}`;
 }
 
@@ -156,6 +156,6 @@ export function formatHeadersMember(headers: EventHeaders | undefined): string {
  *
  * @returns a comma and the field; an empty text if there is none
  */
-function formatOriginalTimeMember(time: string | undefined): string {
+function formatOriginalTimeField(time: string | undefined): string {
   return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
 }

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { PendingRead } from "../bus/subscription/subscription.ts";
 import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import { realTime } from "../../platform/time/clock.ts";
+import type { PendingRead } from "../bus/subscription/subscription.ts";
 import { isExpired } from "../event/headers.ts";
 import { isLost, type RawJob } from "./job.ts";
 import type { Jobs, RawWorkOptions } from "./work.ts";

@@ -39,6 +39,6 @@ export function decodeBase64(text: string): Uint8Array<ArrayBuffer> {
 }
 
 /** Decodes a field of a JSON object. Returns `undefined` if it is not a text in base64. */
-export function parseBase64(member: unknown): Uint8Array<ArrayBuffer> | undefined {
-  return typeof member === "string" ? tryOrUndefined(() => decodeBase64(member)) : undefined;
+export function parseBase64(field: unknown): Uint8Array<ArrayBuffer> | undefined {
+  return typeof field === "string" ? tryOrUndefined(() => decodeBase64(field)) : undefined;
 }

@@ -200,7 +200,7 @@ const BACKSLASH = 92;
  * @param text the JSON of an object, which has been parsed
  * @param visit also gets the index after the field. It returns `true` to skip all further fields
  */
-export function visitRawMembers(
+export function visitRawFields(
   text: string,
   visit: (name: string, json: string, end: number) => boolean | void,
 ): void {
@@ -233,9 +233,9 @@ export function visitRawMembers(
  * @param text the JSON of an object, which has been parsed
  * @returns the text of the value, without white space around it; `undefined` if there is no such field
  */
-export function extractRawMember(text: string, name: string): string | undefined {
+export function extractRawField(text: string, name: string): string | undefined {
   let found: string | undefined;
-  visitRawMembers(text, (other, json, end) => {
+  visitRawFields(text, (other, json, end) => {
     if (other !== name) return false;
     found = json;
     // As in JSON.parse, the last of several fields with one name counts. A search is faster than a visit.

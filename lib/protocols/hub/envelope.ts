@@ -17,11 +17,11 @@ import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS } from "../../core/bus/publish/options.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
-import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
+import { formatHeadersField, formatPayloadFields, type PayloadEncoding } from "../../core/event/json.ts";
 import { RESERVED_PREFIX, sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import {
-  extractRawMember,
+  extractRawField,
   isMinifiedJson,
   isPortableJson,
   JsonText,
@@ -114,8 +114,8 @@ export function parseEnvelope(text: string): Envelope {
   if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
-  const members = decoded as Readonly<Record<string, unknown>>;
-  const { type, id = "", payload_base64, via, headers, at, time, key, due, follows, ref } = members;
+  const fields = decoded as Readonly<Record<string, unknown>>;
+  const { type, id = "", payload_base64, via, headers, at, time, key, due, follows, ref } = fields;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
   if (payload_base64 === undefined && !("payload" in decoded)) {
@@ -138,10 +138,10 @@ export function parseEnvelope(text: string): Envelope {
   }
   const isInterpretedByHub = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
   const payload = isInterpretedByHub
-    ? members.payload
-    : keepJsonText(members.payload, () => extractRawMember(text, "payload"));
+    ? fields.payload
+    : keepJsonText(fields.payload, () => extractRawField(text, "payload"));
   // Most envelopes have no further fields, and spreading them all costs a tenth of the time.
-  const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
+  const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = { type, id, payload: payload ?? null };
   if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
   if (via !== undefined) envelope.via = via;
   if (headers !== undefined) envelope.headers = headers;
@@ -151,18 +151,18 @@ export function parseEnvelope(text: string): Envelope {
   else if (key !== undefined) {
     throw new EnvelopeError(`"key" takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);
   }
-  if (members.producer !== undefined) envelope.producer = decodeProducer(members.producer, EnvelopeError);
+  if (fields.producer !== undefined) envelope.producer = decodeProducer(fields.producer, EnvelopeError);
   if (dueTime !== undefined) envelope.due = dueTime;
-  if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
-  if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
-  if (members.ttl_ms !== undefined) envelope.ttl_ms = requireMilliseconds("ttl_ms", members.ttl_ms);
-  if (members.age_ms !== undefined) envelope.age_ms = requireMilliseconds("age_ms", members.age_ms);
+  if (fields.cron !== undefined) envelope.cron = requireString("cron", fields.cron);
+  if (fields.tz !== undefined) envelope.tz = requireString("tz", fields.tz);
+  if (fields.ttl_ms !== undefined) envelope.ttl_ms = requireMilliseconds("ttl_ms", fields.ttl_ms);
+  if (fields.age_ms !== undefined) envelope.age_ms = requireMilliseconds("age_ms", fields.age_ms);
   if (follows === null || typeof follows === "number") envelope.follows = follows;
   else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
   if (ref !== undefined) {
-    envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawMember(text, "ref")));
+    envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawField(text, "ref")));
   }
-  if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isBasic = true;
+  if (isInterpretedByHub && fields.id === "" && Object.keys(fields).length === 3) envelope.isBasic = true;
   return envelope;
 }
 
@@ -174,14 +174,14 @@ function parseFrameJson(text: string): unknown {
   }
 }
 
-function requireString(member: string, value: unknown): string {
+function requireString(field: string, value: unknown): string {
   if (typeof value === "string") return value;
-  throw new EnvelopeError(`"${member}" takes a string`);
+  throw new EnvelopeError(`"${field}" takes a string`);
 }
 
-function requireMilliseconds(member: string, value: unknown): number {
+function requireMilliseconds(field: string, value: unknown): number {
   if (typeof value === "number" && value >= 0) return value;
-  throw new EnvelopeError(`"${member}" takes a number of milliseconds`);
+  throw new EnvelopeError(`"${field}" takes a number of milliseconds`);
 }
 
 function parseRef(ref: unknown): unknown {
@@ -242,8 +242,8 @@ export function formatEnvelope(
   encoding?: PayloadEncoding,
 ): string {
   const { topic, headers } = event;
-  const payload = formatPayloadMembers(event, encoding, isMinifiedJson);
-  return `${formatEnvelopeStart(sanitizeTopic(topic))},${payload}${formatHeadersMember(headers)}}`;
+  const payload = formatPayloadFields(event, encoding, isMinifiedJson);
+  return `${formatEnvelopeStart(sanitizeTopic(topic))},${payload}${formatHeadersField(headers)}}`;
 }
 
 /**
@@ -252,7 +252,7 @@ export function formatEnvelope(
  * @param json the payload as JSON, on one line
  */
 export function formatJsonEnvelope(topic: string, json: string, headers?: EventHeaders): string {
-  return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
+  return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersField(headers)}}`;
 }
 
 /** The type of the envelope that a hub sends in place of an expired event. Its `id` is the topic of that event. */
@@ -268,10 +268,10 @@ function formatEnvelopeStart(topic: string): string {
  * Adds fields to an envelope.
  *
  * @param envelope a result of {@linkcode formatEnvelope}
- * @param members a JSON object
+ * @param fields a JSON object
  */
-export function appendMembers(envelope: string, members: string): string {
-  return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
+export function appendFields(envelope: string, fields: string): string {
+  return fields === "{}" ? envelope : `${envelope.slice(0, -1)},${fields.slice(1)}`;
 }
 
 /** Maximum number of texts that a hub searches for at once. */
@@ -283,7 +283,7 @@ export const MAX_SEARCH_TERM_LENGTH = 100;
  * The `payload_base64` of an envelope. In the text that is searched, only the envelope's `headers` can follow it. If
  * the payload itself has a field `payload_base64` with `headers` after it, that matches, too.
  */
-const BASE64_MEMBER_PATTERN = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
+const BASE64_FIELD_PATTERN = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
 
 /**
  * Finds the payload in an envelope as the hub writes it, with the headers that follow it. It does not parse the
@@ -297,7 +297,7 @@ export function extractSearchableText(line: string): string {
   // Within a string, the quotes would have backslashes.
   const start = line.indexOf(',"payload":') + ',"payload":'.length;
   const end = line.lastIndexOf(',"at":"');
-  return line.slice(start, end < start ? -1 : end).replace(BASE64_MEMBER_PATTERN, "");
+  return line.slice(start, end < start ? -1 : end).replace(BASE64_FIELD_PATTERN, "");
 }
 
 /** Returns the fields of a JSON value; none, if it is not an object. */

@@ -6,7 +6,7 @@
 import { checkTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { EnvelopeError } from "./envelope.ts";
-import { readMembers } from "./message.ts";
+import { readFields } from "./message.ts";
 
 /** A user that is present in a topic, on any number of connections. */
 export interface PresenceMember {
@@ -23,7 +23,7 @@ export interface PresenceMember {
  * @throws {TopicError} If the topic breaks a rule of topics.
  */
 export function parsePresenceTopic(payload: unknown): string {
-  const { topic } = readMembers<"__enter" | "__exit">(payload);
+  const { topic } = readFields<"__enter" | "__exit">(payload);
   if (typeof topic !== "string" || !isLiteral(topic)) {
     throw new EnvelopeError('presence needs one "topic", without a wildcard');
   }

@@ -10,7 +10,7 @@ import { eventNameToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
 import type { SlicedTask } from "../../platform/async/sliced_task.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
-import { readMembers } from "./message.ts";
+import { readFields } from "./message.ts";
 
 /**
  * Maximum characters of an `after` or an `end`, as JSON. The hub keeps it until the replay is done, and a client
@@ -46,7 +46,7 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): SlicedTask<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isBasic);
-  const { topic, after, before, replay, since, until, end, text, via = false } = readMembers<"__subscribe">(payload);
+  const { topic, after, before, replay, since, until, end, text, via = false } = readFields<"__subscribe">(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const echoedTopic = typeof topic === "string" ? topic : filters;
@@ -94,21 +94,21 @@ export function parseBefore(value: unknown): string | undefined {
   return parsePosition("before", value);
 }
 
-function parsePosition(member: "after" | "before" | "end", value: unknown): Position {
+function parsePosition(field: "after" | "before" | "end", value: unknown): Position {
   if (typeof value !== "string") {
-    const alternatives = member === "after" ? " or the id of an event as a string, or null" : "";
-    throw new EnvelopeError(`"${member}" takes a position${alternatives}`);
+    const alternatives = field === "after" ? " or the id of an event as a string, or null" : "";
+    throw new EnvelopeError(`"${field}" takes a position${alternatives}`);
   }
   if (JSON.stringify(value).length <= MAX_POSITION_CHARACTERS) return value;
-  throw new EnvelopeError(`"${member}" has more than ${MAX_POSITION_CHARACTERS} characters`);
+  throw new EnvelopeError(`"${field}" has more than ${MAX_POSITION_CHARACTERS} characters`);
 }
 
 /** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the basic protocol. */
 export function hasBasicForm({ isBasic, payload }: Envelope): boolean {
-  const members = readMembers<"__subscribe" | "__unsubscribe">(payload);
-  const { topic } = members;
+  const fields = readFields<"__subscribe" | "__unsubscribe">(payload);
+  const { topic } = fields;
   return isBasic === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
-    Object.keys(members).length === 1;
+    Object.keys(fields).length === 1;
 }
 
 /**
@@ -120,7 +120,7 @@ export function hasBasicForm({ isBasic, payload }: Envelope): boolean {
  * @throws {TopicError} If an id is too long.
  */
 export function parseTopic(payload: unknown, isBasic: boolean): SlicedTask<readonly string[]> {
-  const { topic } = readMembers<"__subscribe" | "__unsubscribe">(payload);
+  const { topic } = readFields<"__subscribe" | "__unsubscribe">(payload);
   const isEventName = typeof topic === "string" && (isBasic || isLiteral(topic));
   return parseFilters(isEventName ? eventNameToTopic(topic) : topic);
 }

@@ -14,7 +14,7 @@ import type { JobAction } from "../../core/work/job.ts";
 import { checkGroupName, type WorkRequest } from "../../core/work/work.ts";
 import type { SlicedTask } from "../../platform/async/sliced_task.ts";
 import { EnvelopeError, toRecord } from "./envelope.ts";
-import { readMembers } from "./message.ts";
+import { readFields } from "./message.ts";
 import { parseFilters } from "./subscribe_request.ts";
 
 /** The number of jobs that a client wants to have at once in one group. */
@@ -27,7 +27,7 @@ const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
  * @throws {BusError} If the name of the group is invalid.
  */
 export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
-  const { topic } = readMembers<"__work">(payload);
+  const { topic } = readFields<"__work">(payload);
   const fields = toFields(payload);
   const group = parseGroup(payload);
   const filters = topic === undefined ? undefined : yield* parseFilters(topic);
@@ -42,7 +42,7 @@ export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest;
  * @throws {BusError} If the name is invalid.
  */
 export function parseGroup(payload: unknown): string {
-  const { group } = readMembers<"__work" | "__leave">(payload);
+  const { group } = readFields<"__work" | "__leave">(payload);
   if (typeof group !== "string") throw new EnvelopeError('its payload needs a "group", which is a string');
   checkGroupName(group);
   return group;
@@ -57,7 +57,7 @@ export function parseAction(
   type: JobAction["type"],
   payload: unknown,
 ): { name: string; action: JobAction; capacity: number | undefined } {
-  const { job: name } = readMembers<`__${JobAction["type"]}`>(payload);
+  const { job: name } = readFields<`__${JobAction["type"]}`>(payload);
   if (typeof name !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
   const fields = toFields(payload);
   return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };

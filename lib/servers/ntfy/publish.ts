@@ -29,7 +29,7 @@ export interface NtfyEvent {
 }
 
 /** The parameters that a message in JSON can have as fields. */
-const JSON_MEMBERS = [
+const JSON_FIELDS = [
   "title",
   "priority",
   "tags",
@@ -47,7 +47,7 @@ const JSON_MEMBERS = [
 ] as const satisfies readonly ParameterName[];
 
 /** Maximum number of fields of a message in JSON. To read a hundred thousand would take 0.2 s. */
-const MAX_MEMBERS = 1000;
+const MAX_FIELDS = 1000;
 
 /** A name that a client has chosen, or the id of an event. Those ids begin with a digit and have other characters. */
 const SEQUENCE_ID_PATTERN = /^(?:[\w-]{1,64}|\d\S{0,299})$/;
@@ -105,10 +105,10 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
  * @throws {HttpError} If the body is not such JSON, or asks for something that this server does not have.
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
-  const members = parseMembers(new TextDecoder().decode(body));
+  const fields = parseFields(new TextDecoder().decode(body));
   const overrides: ParameterValues = {};
-  for (const name of JSON_MEMBERS) {
-    const value = members.get(name) ?? "";
+  for (const name of JSON_FIELDS) {
+    const value = fields.get(name) ?? "";
     // No event can have so many tags, and to join a million would take 0.3 s.
     if (Array.isArray(value) && value.length > MAX_HEADER_CHARACTERS) throw createTooLongError(name);
     // Clients with fixed types send 0 and false for the fields that they do not set.
@@ -117,12 +117,12 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
       ? value.map(stringifyValue).join(",")
       : stringifyValue(value);
   }
-  const topic = stringifyValue(members.get("topic") ?? "");
+  const topic = stringifyValue(fields.get("topic") ?? "");
   if (topic === "") throw new NtfyError("topic", "the topic is missing; add it to the JSON");
   return readMessage(
     request,
     topic,
-    toPayloadBytes(topic, stringifyValue(members.get("message") ?? "") || DEFAULT_TEXT),
+    toPayloadBytes(topic, stringifyValue(fields.get("message") ?? "") || DEFAULT_TEXT),
     overrides,
   );
 }
@@ -222,13 +222,13 @@ function stringifyValue(value: unknown): string {
 }
 
 /** Returns the fields of a JSON object by their names in lower case, since ntfy ignores the case. */
-function parseMembers(text: string): ReadonlyMap<string, unknown> {
+function parseFields(text: string): ReadonlyMap<string, unknown> {
   const value = tryOrUndefined(() => parsePlainJson(text));
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new NtfyError("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
   }
-  if (Object.keys(value).length > MAX_MEMBERS) {
-    throw new HttpError(413, `the JSON has more than ${MAX_MEMBERS} fields; send only those of a message`);
+  if (Object.keys(value).length > MAX_FIELDS) {
+    throw new HttpError(413, `the JSON has more than ${MAX_FIELDS} fields; send only those of a message`);
   }
-  return new Map(Object.entries(value).map(([name, member]) => [name.toLowerCase(), member]));
+  return new Map(Object.entries(value).map(([name, field]) => [name.toLowerCase(), field]));
 }

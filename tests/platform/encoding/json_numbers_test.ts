@@ -22,7 +22,7 @@ const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("1.0", '"',
   it,
 ) => JSON.stringify(it));
 /** Once V8 15.0 has parsed a name with a backslash, it may return that in place of another name with an escape. */
-const memberName = text.filter((it) => !it.includes("\\"));
+const fieldName = text.filter((it) => !it.includes("\\"));
 const { json } = fc.letrec((tie) => ({
   json: fc.oneof(
     { maxDepth: 4 },
@@ -30,8 +30,8 @@ const { json } = fc.letrec((tie) => ({
     text,
     fc.constantFrom("true", "false", "null"),
     fc.array(tie("json")).map((items) => `[${items.join(",")}]`),
-    fc.uniqueArray(fc.tuple(memberName, tie("json")), { selector: ([name]) => name }).map((members) =>
-      `{${members.map((it) => it.join(":")).join(",")}}`
+    fc.uniqueArray(fc.tuple(fieldName, tie("json")), { selector: ([name]) => name }).map((fields) =>
+      `{${fields.map((it) => it.join(":")).join(",")}}`
     ),
   ),
 }));

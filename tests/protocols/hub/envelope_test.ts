@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { RawEvent } from "../../../lib/core/event/event.ts";
 import {
-  appendMembers,
+  appendFields,
   decodeEnvelopeContent,
   decodeEnvelopePayload,
   EnvelopeError,
@@ -80,7 +80,7 @@ Deno.test("a payload is a JSON value, a string, or base64", () => {
     '{"type":"message.sent","id":"conv-1","payload":null,"payload_base64":"/w=="}',
   );
   assert.equal(
-    appendMembers(envelope("red"), JSON.stringify({ at: '7 "a"', time: "2026-05-08T12:34:56Z" })),
+    appendFields(envelope("red"), JSON.stringify({ at: '7 "a"', time: "2026-05-08T12:34:56Z" })),
     '{"type":"message.sent","id":"conv-1","payload":"red","at":"7 \\"a\\"","time":"2026-05-08T12:34:56Z"}',
   );
   // The name of a file may have characters that are invalid in a topic.

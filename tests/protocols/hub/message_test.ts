@@ -4,7 +4,7 @@ import {
   formatClientMessage,
   formatHubMessage,
   parseHubMessage,
-  readMembers,
+  readFields,
 } from "../../../lib/protocols/hub/message.ts";
 
 Deno.test("a misspelled message or field does not compile", () => {
@@ -17,7 +17,7 @@ Deno.test("a misspelled message or field does not compile", () => {
   // @ts-expect-error -- a limit is a number
   formatClientMessage("__history", { topic: "n", limit: "1" });
   // @ts-expect-error -- the hub reads a misspelled member
-  assert.equal(readMembers<"__history">({}).limt, undefined);
+  assert.equal(readFields<"__history">({}).limt, undefined);
   // @ts-expect-error -- the client waits for a misspelled type
   assert(parseHubMessage("__pong", null)?.type !== "__pnog");
 });

@@ -79,8 +79,8 @@ function parseAccess(text: string): HubAccess | undefined {
   const access: unknown = tryOrUndefined(() => JSON.parse(text));
   // Only a hub answers with this field.
   if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
-  const members: Readonly<Record<string, unknown>> = { ...access };
-  const getString = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
+  const fields: Readonly<Record<string, unknown>> = { ...access };
+  const getString = (name: string) => typeof fields[name] === "string" ? fields[name] : undefined;
   const [name, version, time, outage] = ["name", "version", "time", "outage"].map(getString);
   return version === undefined || time === undefined ? undefined : { name, version, time, outage };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { readPayload } from "../../../core/event/event.ts";
-import { encodeTerminalSafeJson, formatPayloadMembers } from "../../../core/event/json.ts";
+import { encodeTerminalSafeJson, formatPayloadFields } from "../../../core/event/json.ts";
 import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
 import type { Attempt, GroupStatus, JobDetails, ListedJob } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
@@ -95,8 +95,8 @@ export interface JobWithPayload {
 
 /** Formats a job as a line of JSON, with its payload as in `ollie sub -f json`. */
 export function formatJobJson({ group, job, payload }: JobWithPayload): Uint8Array {
-  const members = payload === undefined ? "" : `,${formatPayloadMembers({ payload, headers: job.headers })}`;
-  return encodeTerminalSafeJson(`${JSON.stringify({ group, ...job }).slice(0, -1)}${members}}\n`);
+  const fields = payload === undefined ? "" : `,${formatPayloadFields({ payload, headers: job.headers })}`;
+  return encodeTerminalSafeJson(`${JSON.stringify({ group, ...job }).slice(0, -1)}${fields}}\n`);
 }
 
 /** Formats a job for people: a paragraph for the job, and one for each attempt. */

@@ -6,7 +6,7 @@
  * @module
  */
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
-import { extractRawMember, parsePlainJson } from "../../../platform/encoding/json.ts";
+import { extractRawField, parsePlainJson } from "../../../platform/encoding/json.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
@@ -39,8 +39,8 @@ export function parseEventLine(line: string): SeriesEvent {
   } catch (error) {
     throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
-  const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
-  const { topic, via, headers, time, original_time = time, key, due, ttl, cron, tz, priority } = members;
+  const fields = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
+  const { topic, via, headers, time, original_time = time, key, due, ttl, cron, tz, priority } = fields;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
@@ -51,22 +51,22 @@ export function parseEventLine(line: string): SeriesEvent {
   if (key !== undefined && !isIdempotencyKey(key)) {
     throw new EventLineError(`key takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);
   }
-  const producer = decodeProducer(members.producer, EventLineError);
+  const producer = decodeProducer(fields.producer, EventLineError);
   if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
-  const content = extractLineContent(line, members, addPriorityHeader(topic, { headers, priority }));
+  const content = extractLineContent(line, fields, addPriorityHeader(topic, { headers, priority }));
   const timeName = original_time === time ? "time" : "original_time";
   return {
     topic,
     payload: content.payload,
     ...via === undefined ? {} : { via },
     ...content.headers === undefined ? {} : { headers: content.headers },
-    ...original_time !== undefined && { time: parseMember(timeName, original_time, normalizeTime, TIME_EXPECTED) },
+    ...original_time !== undefined && { time: parseField(timeName, original_time, normalizeTime, TIME_EXPECTED) },
     ...key !== undefined && { key },
     ...producer && { producer },
-    ...due !== undefined && { due: parseMember("due", due, parseDue, "a time, or a length of time such as 10m") },
-    ...ttl !== undefined && { ttlMs: parseMember("ttl", ttl, parseDuration, TTL_EXPECTED).milliseconds },
-    ...cron !== undefined && { cron: parseMember("cron", cron, String, 'a text such as "0 3 * * *"') },
-    ...tz !== undefined && { timeZone: parseMember("tz", tz, String, 'a text such as "Europe/Berlin"') },
+    ...due !== undefined && { due: parseField("due", due, parseDue, "a time, or a length of time such as 10m") },
+    ...ttl !== undefined && { ttlMs: parseField("ttl", ttl, parseDuration, TTL_EXPECTED).milliseconds },
+    ...cron !== undefined && { cron: parseField("cron", cron, String, 'a text such as "0 3 * * *"') },
+    ...tz !== undefined && { timeZone: parseField("tz", tz, String, 'a text such as "Europe/Berlin"') },
   };
 }
 
@@ -90,19 +90,19 @@ export function extractLineContent(
     return { payload: bytes, headers };
   }
   if (payload_text !== undefined) {
-    return { payload: parseMember("payload_text", payload_text, String, 'a text such as "1.10"'), headers };
+    return { payload: parseField("payload_text", payload_text, String, 'a text such as "1.10"'), headers };
   }
   if (typeof payload === "string") {
     const marked = markText(payload, headers);
     return { payload: jsonToPayload(payload, marked), headers: marked };
   }
-  const json = extractRawMember(line, "payload");
+  const json = extractRawField(line, "payload");
   if (json === undefined) throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
   return { payload: json, headers };
 }
 
 /** Parses a field that must be a text. */
-function parseMember<Value>(name: string, text: unknown, parse: (text: string) => Value | undefined, expected: string) {
+function parseField<Value>(name: string, text: unknown, parse: (text: string) => Value | undefined, expected: string) {
   const value = typeof text === "string" ? parse(text) : undefined;
   if (value !== undefined) return value;
   throw new EventLineError(`${name} takes ${expected}, not ${JSON.stringify(text)}`);

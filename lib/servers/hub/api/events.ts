@@ -26,7 +26,7 @@ import {
   defineModel,
   describe,
   describeOptional,
-  type Members,
+  type Fields,
   TEXT_CONTENT,
   TIME,
   WORD,
@@ -56,7 +56,7 @@ export const EVENT_HEAD = {
 };
 
 /** The fields of an event on a line. */
-export const EVENT_MEMBERS = {
+export const EVENT_FIELDS = {
   ...EVENT_HEAD,
   payload: describeOptional(
     v.unknown(),
@@ -95,7 +95,7 @@ const CLOUD_EVENT = defineModel("CloudEvent", "A [CloudEvent](https://cloudevent
 });
 
 const EVENT = defineModel("Event", "An event, as `ollie sub -f json` prints it.", {
-  ...EVENT_MEMBERS,
+  ...EVENT_FIELDS,
   position: POSITION,
 });
 
@@ -489,7 +489,7 @@ const DELAYED_EVENT = defineModel(
     tz: describeOptional(v.string(), "The time zone of the cron expression."),
     author: describeOptional(v.string(), "The user who has scheduled the event."),
     size: describe(COUNT, "Length of the payload in bytes."),
-  } satisfies Members<Omit<DelayedEvent, "timeZone"> & { tz?: string }>,
+  } satisfies Fields<Omit<DelayedEvent, "timeZone"> & { tz?: string }>,
 );
 
 /** `GET /later`. */
@@ -533,7 +533,7 @@ const DELAYED_SUMMARY = defineModel(
     ...DELAYED_EVENT.entries,
     size: describeOptional(COUNT, "Length of the payload in bytes, unless the hub cannot read it."),
     preview: describeOptional(v.string(), "The start of the payload, if that is text."),
-  } satisfies Members<DelayedSummary>,
+  } satisfies Fields<DelayedSummary>,
 );
 
 /** A page of delayed events. */
@@ -545,7 +545,7 @@ export const DELAYED_PAGE = defineModel(
     recurring: describe(COUNT, "Number of recurring events, whatever the query."),
     matching: describe(COUNT, "Number of events that match the query, on all pages."),
     events: describe(createList(DELAYED_SUMMARY), "In the order in which they are due."),
-  } satisfies Members<DelayedPage>,
+  } satisfies Fields<DelayedPage>,
 );
 
 /** `GET /later/page`. */
@@ -571,7 +571,7 @@ export const DELAYED_DETAILS = defineModel("DelayedDetails", "An event that wait
   ...EVENT_HEAD,
   time: DELAYED_EVENT.entries.time,
   payload_base64: describe(v.string(), "The payload in base64."),
-  headers: EVENT_MEMBERS.headers,
+  headers: EVENT_FIELDS.headers,
   via: describeOptional(createList(v.string()), "If the event is a copy, the identities of the buses it has been on."),
 });
 

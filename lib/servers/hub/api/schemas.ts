@@ -26,7 +26,7 @@ export function defineModel<Entries extends v.ObjectEntries>(ref: string, descri
 }
 
 /** A schema for each field of a type. A field that the document lacks is then a type error. */
-export type Members<Type> = { readonly [Key in keyof Required<Type>]: v.GenericSchema<unknown, Type[Key]> };
+export type Fields<Type> = { readonly [Key in keyof Required<Type>]: v.GenericSchema<unknown, Type[Key]> };
 
 /** The type that a handler must send for a schema. */
 export type Output<Schema extends v.GenericSchema> = v.InferOutput<Schema>;

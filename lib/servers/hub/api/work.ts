@@ -21,8 +21,8 @@ import { MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
 import {
   BODY_ERRORS,
   BUS_ERRORS,
+  EVENT_FIELDS,
   EVENT_HEAD,
-  EVENT_MEMBERS,
   EVENT_RESPONSE,
   FORMAT,
   MAX_WAIT_SECONDS,
@@ -41,7 +41,7 @@ import {
   defineModel,
   describe,
   describeOptional,
-  type Members,
+  type Fields,
   TIME,
   WORD,
 } from "./schemas.ts";
@@ -82,7 +82,7 @@ export const GROUP = defineModel(
     coalesce: describeOptional(v.boolean(), "Whether the newest waiting job of a topic replaces the earlier ones."),
     announce: describeOptional(v.boolean(), "Whether the end of each job is an event."),
     history: describeOptional(COUNT, "Number of done jobs, and of cancelled ones, that it remembers."),
-  } satisfies Members<GroupStatus>,
+  } satisfies Fields<GroupStatus>,
 );
 
 /** A job in a list. */
@@ -99,7 +99,7 @@ export const JOB = defineModel(
     due: describeOptional(TIME, "When the next attempt may begin."),
     reason: describeOptional(v.string(), "Why the last attempt has failed."),
     preview: describeOptional(v.string(), "In a list with `search`: a part of the payload, if that is text."),
-  } satisfies Members<ListedJob>,
+  } satisfies Fields<ListedJob>,
 );
 
 const ATTEMPT = defineModel(
@@ -114,7 +114,7 @@ const ATTEMPT = defineModel(
     reason: describeOptional(v.string(), "Why it has failed or was released.", "exit status 1"),
     output: describe(v.string(), `The last ${MAX_OUTPUT_LENGTH} characters that its worker has logged.`),
     skipped: describe(COUNT, "Number of characters that the worker has logged before these."),
-  } satisfies Members<Attempt>,
+  } satisfies Fields<Attempt>,
 );
 
 /** A job that a client has looked up. */
@@ -123,9 +123,9 @@ export const JOB_DETAILS = defineModel(
   "A job with its history.",
   {
     ...JOB.entries,
-    headers: EVENT_MEMBERS.headers,
+    headers: EVENT_FIELDS.headers,
     attempts: describe(createList(ATTEMPT), "Its last 25 attempts, the oldest first. NATS keeps none."),
-  } satisfies Members<JobDetails>,
+  } satisfies Fields<JobDetails>,
 );
 
 /** The response to a change of jobs. */
@@ -214,7 +214,7 @@ const TAKE_QUERY = v.strictObject({
 });
 
 const LEASED_JOB = defineModel("LeasedJob", "A job that the client must answer.", {
-  ...EVENT_MEMBERS,
+  ...EVENT_FIELDS,
   attempt: ATTEMPT_NUMBER,
   job: LEASE_TOKEN,
 });
@@ -384,7 +384,7 @@ export const WORKER = defineModel(
       v.object({ renewed: TIME, expires: TIME }),
       "When it last took or extended its lease, and when that expires.",
     ),
-  } satisfies Members<WorkerStatus>,
+  } satisfies Fields<WorkerStatus>,
 );
 
 /** `GET /work/GROUP/workers`. */

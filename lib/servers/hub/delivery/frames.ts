@@ -11,7 +11,7 @@ import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { appendMembers, EXPIRY_NOTICE, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
+import { appendFields, EXPIRY_NOTICE, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
 import { BATCH_SEPARATOR } from "../../../protocols/hub/framing.ts";
 
 /** Milliseconds by which the remaining time in a frame may be too long. Until then, the clients share one text. */
@@ -54,22 +54,22 @@ export function createFrame(text: string, time?: string): Frame {
 
 /** Adds to an envelope how long its event has yet to live, if that expires. */
 function addRemainingTime(envelope: string, expires: number | undefined): string {
-  return appendMembers(envelope, JSON.stringify({ expires_in_ms: computeRemainingMs(expires) }));
+  return appendFields(envelope, JSON.stringify({ expires_in_ms: computeRemainingMs(expires) }));
 }
 
 /**
  * Lets the frame of an expiring event report the time that remains when it is written, or a notice once none does.
  *
- * @param members the details in the frame. A frame of the basic protocol has none, and is dropped without a notice
+ * @param fields the details in the frame. A frame of the basic protocol has none, and is dropped without a notice
  */
-function addRefresh(frame: Frame, expires: number | undefined, event: RawEvent, members?: string): Frame {
+function addRefresh(frame: Frame, expires: number | undefined, event: RawEvent, fields?: string): Frame {
   if (expires === undefined) return frame;
-  if (members === undefined) return { ...frame, refresh: () => hasPassed(expires) ? undefined : frame };
+  if (fields === undefined) return { ...frame, refresh: () => hasPassed(expires) ? undefined : frame };
   const headers = isRetained(event.headers) ? { [RETAIN_HEADER]: "true" } : undefined;
   const notice = { type: EXPIRY_NOTICE, id: sanitizeTopic(event.topic), payload: null, headers };
   let [current, createdAt] = [frame, -Infinity];
   const refresh = () => {
-    if (hasPassed(expires)) return createFrame(appendMembers(JSON.stringify(notice), members));
+    if (hasPassed(expires)) return createFrame(appendFields(JSON.stringify(notice), fields));
     if (realTime.now() - createdAt <= REMAINING_TIME_TOLERANCE_MS) return current;
     [current, createdAt] = [createFrame(addRemainingTime(frame.text, expires)), realTime.now()];
     return current;
@@ -107,7 +107,7 @@ class EncodedEvent {
   /** The event's frame for clients of the basic protocol, which have asked for no metadata. */
   #basicFrame: Frame | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
-  #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
+  #lastMetadataFrame: { readonly fields: string; readonly frame: Frame } | undefined;
 
   constructor(event: RawEvent) {
     this.event = event;
@@ -126,15 +126,15 @@ class EncodedEvent {
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
     if (metadataLevel === "none") return this.#basicFrame ??= this.#createStringFrame() ?? this.plain;
     const { id: at, time, via, originalTime: original_time } = this.event;
-    const members = stringifyJson(
+    const fields = stringifyJson(
       metadataLevel === "via" ? { at, time, position, ref, via, original_time } : { at, time, position, ref },
     );
-    if (this.#lastMetadataFrame?.members !== members) {
-      const text = appendMembers(this.plain.text, members);
+    if (this.#lastMetadataFrame?.fields !== fields) {
+      const text = appendFields(this.plain.text, fields);
       // One comma replaces two braces.
-      const bytes = this.plain.bytes + measureUtf8(members) - 1;
+      const bytes = this.plain.bytes + measureUtf8(fields) - 1;
       const frame = { text, bytes, time: this.#time, queues: 0, refresh: undefined };
-      this.#lastMetadataFrame = { members, frame: addRefresh(frame, this.#expires, this.event, members) };
+      this.#lastMetadataFrame = { fields, frame: addRefresh(frame, this.#expires, this.event, fields) };
     }
     return this.#lastMetadataFrame.frame;
   }

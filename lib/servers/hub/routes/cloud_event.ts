@@ -13,7 +13,7 @@ import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/js
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { encodeBase64, parseBase64 } from "../../../platform/encoding/base64.ts";
 import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
-import { isPortableJson, minifyJson, parsePlainJson, visitRawMembers } from "../../../platform/encoding/json.ts";
+import { isPortableJson, minifyJson, parsePlainJson, visitRawFields } from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
@@ -30,7 +30,7 @@ export interface CloudEventParts {
 }
 
 /** The fields that are not attributes with a header `ce-NAME`. */
-const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
+const DATA_FIELDS = ["data", "data_base64", "datacontenttype"];
 
 /** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
 const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
@@ -47,21 +47,21 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
     throw invalidCloudEventError("it is not an object; send one event in a request");
   }
-  const members = decoded as Readonly<Record<string, unknown>>;
-  const { data, data_base64, datacontenttype } = members;
-  const [issue] = safeParse(REQUIRED_ATTRIBUTES, members, { abortEarly: true }).issues ?? [];
+  const fields = decoded as Readonly<Record<string, unknown>>;
+  const { data, data_base64, datacontenttype } = fields;
+  const [issue] = safeParse(REQUIRED_ATTRIBUTES, fields, { abortEarly: true }).issues ?? [];
   if (issue !== undefined) {
     const name = getDotPath(issue);
     throw invalidCloudEventError(`"${name}" must be ${name === "specversion" ? '"1.0"' : "a text"}`);
   }
   const texts = new Map<string, string>();
-  visitRawMembers(json.text, (name, text) => void texts.set(name, text));
+  visitRawFields(json.text, (name, text) => void texts.set(name, text));
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million fields would take longer than to parse them.
-  for (const name in members) {
-    if (DATA_MEMBERS.includes(name)) continue;
-    const value = members[name];
+  for (const name in fields) {
+    if (DATA_FIELDS.includes(name)) continue;
+    const value = fields[name];
     const text = value === null ? "" : formatAttribute(name, value, texts.get(name));
     characters += name.length + text.length;
     // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
@@ -140,25 +140,25 @@ export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: Raw
     if (attribute !== undefined) attributes[attribute] = decodeAttribute(value);
   }
   if (attributes.type !== type) attributes.ollietopic = type;
-  const data = formatDataMembers(payload, headers["content-type"]);
+  const data = formatDataFields(payload, headers["content-type"]);
   return encodeTerminalSafeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
 }
 
 /** Formats the data and its type as fields that follow others. */
-function formatDataMembers(payload: Uint8Array, declaredType: string | undefined): string {
-  const formatTypeMember = (type: string | undefined) =>
+function formatDataFields(payload: Uint8Array, declaredType: string | undefined): string {
+  const formatTypeField = (type: string | undefined) =>
     type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
-  if (payload.length === 0) return formatTypeMember(declaredType);
+  if (payload.length === 0) return formatTypeField(declaredType);
   const readable = readPayload(payload);
   const type = declaredType ?? detectContentType(payload, readable);
   if (readable !== undefined && type !== undefined) {
     if (isJsonMediaType(type)) {
       if (readable.json !== undefined && isPortableJson(readable.text)) {
-        return `${formatTypeMember(type)},"data":${toSingleLineJson(readable.text)}`;
+        return `${formatTypeField(type)},"data":${toSingleLineJson(readable.text)}`;
       }
-    } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeMember(type)},"data":${JSON.stringify(readable.text)}`;
+    } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeField(type)},"data":${JSON.stringify(readable.text)}`;
   }
-  return `${formatTypeMember(declaredType)},"data_base64":"${encodeBase64(payload)}"`;
+  return `${formatTypeField(declaredType)},"data_base64":"${encodeBase64(payload)}"`;
 }
 
 /** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */

@@ -179,9 +179,9 @@ function addJobHeaders(response: Response, { topic, attempt }: RawJob, token: st
 
 /** Formats a job as an event on a line, with its token and its attempt. */
 function formatJobLine(job: RawJob, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
-  const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
+  const fields = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
   return createUncachedResponse(
-    concatBytes([encodeEventJson(job, encoding).subarray(0, -1), members]),
+    concatBytes([encodeEventJson(job, encoding).subarray(0, -1), fields]),
     format === "json" ? "application/json" : "application/x-ndjson",
   );
 }

@@ -145,15 +145,15 @@ function splitLines(body: Uint8Array): string[] {
 
 async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<BatchEvent> {
   try {
-    const members = parseMembers(line);
-    const { topic, key, due, cron, tz, ttl } = { ...defaults, ...members };
+    const fields = parseFields(line);
+    const { topic, key, due, cron, tz, ttl } = { ...defaults, ...fields };
     checkTopic(topic);
     const declared = normalizeHeaders(topic, {
       ...addPriorityHeader(topic, defaults),
-      ...addPriorityHeader(topic, members),
+      ...addPriorityHeader(topic, fields),
     });
     const { payload: content, headers } = adaptTextMark(
-      extractLineContent(line, members, declared),
+      extractLineContent(line, fields, declared),
       options.capabilities,
     );
     const payload = toPayloadBytes(topic, content);
@@ -167,7 +167,7 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
   }
 }
 
-function parseMembers(line: string): BatchLine {
+function parseFields(line: string): BatchLine {
   const json = parsePlainJson(line);
   const result = v.safeParse(BATCH_LINE, json, { abortEarly: true });
   if (!result.success) throw new EventLineError(formatIssue(result.issues[0]));

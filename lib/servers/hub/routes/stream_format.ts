@@ -9,7 +9,7 @@ import type { RawEvent } from "../../../core/event/event.ts";
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
-import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
+import { appendFields, formatEnvelope } from "../../../protocols/hub/envelope.ts";
 import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
 import type { StreamFormat } from "../../http/event_stream.ts";
 import { toGapReport } from "../../shared/redaction.ts";
@@ -100,7 +100,7 @@ export const STREAM_FORMATS = {
 function createFormats(encoding: PayloadEncoding): Readonly<Record<"sse" | "ndjson", StreamFormat>> {
   const encodeLine = memoizeLast((event) => encodeEventJson(event, encoding));
   const encodeDataField = memoizeLast((event) => {
-    const envelope = appendMembers(formatEnvelope(event, encoding), JSON.stringify({ at: event.id, time: event.time }));
+    const envelope = appendFields(formatEnvelope(event, encoding), JSON.stringify({ at: event.id, time: event.time }));
     return encodeTerminalSafeJson(`data: ${envelope}\n\n`);
   });
   return {
@@ -117,7 +117,7 @@ export function createCloudEventFormat(source: string): StreamFormat {
   return { ...JSON_LINES, event: (event, after) => encodeCloudEventLine(event, after, source) };
 }
 
-function toLine(json: Uint8Array, position: Position | undefined, member = "position"): Uint8Array {
+function toLine(json: Uint8Array, position: Position | undefined, field = "position"): Uint8Array {
   if (position === undefined) return concatBytes([json, NEWLINE]);
-  return concatBytes([json.subarray(0, -1), encodeTerminalSafeJson(`,"${member}":${JSON.stringify(position)}}\n`)]);
+  return concatBytes([json.subarray(0, -1), encodeTerminalSafeJson(`,"${field}":${JSON.stringify(position)}}\n`)]);
 }

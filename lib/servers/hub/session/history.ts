@@ -8,7 +8,7 @@ import { checkFilter } from "../../../core/filter/filter.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
-import { readMembers } from "../../../protocols/hub/message.ts";
+import { readFields } from "../../../protocols/hub/message.ts";
 import { parseBefore } from "../../../protocols/hub/subscribe_request.ts";
 import { DEFAULT_PAGE_EVENTS, type HistoryQuery, MAX_PAGE_EVENTS, readHistoryPage } from "../../shared/history.ts";
 import type { HubContext } from "../context.ts";
@@ -83,7 +83,7 @@ export class SessionHistory {
 }
 
 function parseHistoryRequest(payload: unknown): HistoryRequest {
-  const { topic, before, limit = DEFAULT_PAGE_EVENTS } = readMembers<"__history">(payload);
+  const { topic, before, limit = DEFAULT_PAGE_EVENTS } = readFields<"__history">(payload);
   if (typeof topic !== "string") throw new EnvelopeError('its payload needs a "topic", which is a filter');
   checkFilter(topic);
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_EVENTS) {

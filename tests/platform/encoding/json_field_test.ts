@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { extractRawMember } from "../../../lib/platform/encoding/json.ts";
+import { extractRawField } from "../../../lib/platform/encoding/json.ts";
 
-Deno.test("extractRawMember returns the text of a field unchanged", () => {
+Deno.test("extractRawField returns the text of a field unchanged", () => {
   for (
     const [text, expected] of [
       ['{"a":1.0}', "1.0"],
@@ -13,14 +13,14 @@ Deno.test("extractRawMember returns the text of a field unchanged", () => {
       ["{}", undefined],
       ['["a",{"a":1}]', undefined],
     ] as const
-  ) assert.equal(extractRawMember(text, "a"), expected, text);
+  ) assert.equal(extractRawField(text, "a"), expected, text);
 });
 
 Deno.test("property: the text of a field parses to its value, in any object", async () => {
   await fc.assert(fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(3), (object, indent) => {
     const text = JSON.stringify(object, undefined, indent);
     for (const name of Object.keys(object)) {
-      assert.deepEqual(JSON.parse(extractRawMember(text, name) ?? ""), JSON.parse(text)[name]);
+      assert.deepEqual(JSON.parse(extractRawField(text, name) ?? ""), JSON.parse(text)[name]);
     }
   }));
 });
