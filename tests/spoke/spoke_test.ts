@@ -313,6 +313,20 @@ Deno.test("a Spoke asks for a refused listener again on the next connection", as
   await within(spoke.ready, "readiness");
 });
 
+Deno.test("a Spoke asks for a refused name again when its listener is replaced", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const listener = () => {};
+  spoke.addEventListener("secret", listener);
+  const peer = await hub.next();
+  await peer.refuse("you may not");
+  await assert.rejects(spoke.ready, /you may not$/);
+  spoke.removeEventListener("secret", listener);
+  spoke.addEventListener("secret", listener);
+  assert.deepEqual(await peer.accept(), { topic: ["secret"], replay: 0 });
+  await within(spoke.ready, "readiness");
+});
+
 Deno.test("a listener with `once` that adds itself again misses no event", async () => {
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);

@@ -8,11 +8,15 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { replace } from "./scripted_watch.ts";
 
 /** Fails each sync of `events/`, as a disk with an I/O error does. */
-function failSyncs(bus: string): Disposable {
+function failSyncs(bus: string, onFailure = () => {}): Disposable {
   const { openSync } = Deno;
+  const fail = () => {
+    onFailure();
+    return Promise.reject(new Error("Input/output error (os error 5)"));
+  };
   return replace("openSync", (path, options) => {
     const file = openSync(path, options);
-    if (path === `${bus}/events`) file.sync = () => Promise.reject(new Error("Input/output error (os error 5)"));
+    if (path === `${bus}/events`) file.sync = fail;
     return file;
   });
 }
@@ -25,9 +29,10 @@ Deno.test("a subscriber and a worker outlast a failed sync, and receive its even
   await using events = await awaitReady(bus.subscribe("n"));
   const receiving = Promise.all([takeTexts(events, 1), takeJob(jobs).then((job) => job.text())]);
   {
-    using _ = failSyncs(directory.path);
+    let failures = 0;
+    using _ = failSyncs(directory.path, () => failures++);
     await assert.rejects(bus.publish("n", "1"), { code: "unknown-outcome" });
-    assert.equal(await Promise.race([receiving, until("a warning", () => warnings.messages.length > 0)]), undefined);
+    assert.equal(await Promise.race([receiving, until("several attempts", () => failures > 5)]), undefined);
   }
   assert.deepEqual(await receiving, [["1"], "1"]);
   assert.deepEqual(warnings.messages, [

@@ -52,5 +52,5 @@ Deno.test("doctor advises to prune only a large directory", async () => {
   using _listings = padListings(100_000);
   const { level, found, remedy } = (await examine(directory.path)).size;
   assert.equal(level, "note");
-  assert.match(`${found}: ${remedy}`, /all 100000 files: .*ollie prune.*sqlite:FILE$/);
+  assert.match(`${found}: ${remedy}`, /all 100000 files after each new event: .*ollie prune.*sqlite:FILE$/);
 });

@@ -41,6 +41,83 @@ testBothViews("shares a request only among subscriptions from now, or after one 
   ) assert.deepEqual(await acceptRequest(peer, "p1"), expected);
 });
 
+Deno.test("a client does not request a subscription that is cancelled in the same tick", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("kept");
+  const peer = await acceptAll(hub);
+  await recorder.waitUntilSubscribed();
+  recorder.subscribe("brief");
+  recorder.unsubscribe("brief");
+  recorder.subscribe("new");
+  assert.deepEqual((await peer.next()).payload, { topic: ["new"], replay: 0 });
+});
+
+Deno.test("a client cancels a filter at the hub with its last subscription, also after a reconnect", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  (await acceptAll(hub)).close();
+  const second = await acceptAll(hub);
+  recorder.unsubscribe("n");
+  assert.deepEqual((await second.expect("__unsubscribe")).payload, { topic: ["n"] });
+});
+
+for (const [cancelled, endsReplay] of [["live", false], ["replaying", true]] as const) {
+  testBothViews(`keeps a shared filter at the hub when its ${cancelled} subscription ends`, async (connect) => {
+    await using hub = new ScriptedHub();
+    await using view = connect(hub.url);
+    const live = view.subscribe("n");
+    const peer = await acceptAll(hub, live);
+    const replaying = view.subscribe("n", { from: "start" });
+    const { ref } = await peer.expect("__subscribe");
+    await { live, replaying }[cancelled].return?.();
+    view.subscribe("next");
+    if (endsReplay) assert.deepEqual((await peer.expect("__unsubscribe")).payload, { topic: ["n"], request: ref });
+    assert.equal((await peer.next()).type, "__subscribe");
+  });
+}
+
+Deno.test("a client keeps a filter at the hub that it asks for again after a refusal of its request", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  for (const filter of ["a", "b"]) recorder.subscribe(filter);
+  const peer = await hub.next();
+  await peer.refuse("too many filters");
+  for (let half = 0; half < 2; half++) peer.subscribed(await peer.next(), "p0");
+  await within(recorder.waitUntilSubscribed(), "both filters");
+  recorder.subscribe("next");
+  assert.deepEqual((await peer.next()).payload, { topic: ["next"], replay: 0 });
+});
+
+Deno.test("a client that is closed cancels its filters, since the other end of a port may not notice", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  const peer = await acceptAll(hub);
+  await recorder.waitUntilSubscribed();
+  await recorder.client.close();
+  assert.deepEqual((await peer.expect("__unsubscribe")).payload, { topic: ["n"] });
+});
+
+testBothViews("skips the retained events that it has received when a reconnect repeats them", async (connect) => {
+  await using hub = new ScriptedHub();
+  await using view = connect(hub.url);
+  const events = view.subscribe("n", { from: "retained" });
+  const sendRetained = async (...numbers: number[]) => {
+    const peer = await hub.next();
+    const { payload, ref } = await peer.expect("__subscribe");
+    peer.send({ type: "__position", payload: { ref, end: "p9" } });
+    peer.send(...numbers.map((n) => ({ ...createEvent("n", n), position: undefined, ref })));
+    return { peer, payload };
+  };
+  const { peer } = await sendRetained(1);
+  assert.deepEqual(await readTexts(events, 1), ["1"]);
+  peer.close();
+  assert.partialDeepStrictEqual((await sendRetained(1, 2)).payload, { replay: "retained", end: "p9" });
+  assert.deepEqual(await readTexts(events, 1), ["2"]);
+});
+
 testBothViews("drops an event whose time to live has run out on its way", async (connect) => {
   await using hub = new ScriptedHub();
   await using view = connect(hub.url);

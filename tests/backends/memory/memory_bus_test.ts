@@ -155,3 +155,15 @@ Deno.test("a delayed event is not dated before its time if the clocks of the pla
     assert(value !== undefined && value.time >= due, `${value?.time} is before ${due}`);
   }
 });
+
+Deno.test("no subscriber counts as caught up while it has yet to be woken for an event", async () => {
+  await using bus = new MemoryBus();
+  // So many subscribers are woken in several turns.
+  const subscriptions = Array.from({ length: 1000 }, () => bus.subscribe("n"));
+  const received = subscriptions.map((events) => events.next());
+  assert(subscriptions.every(({ caughtUp }) => caughtUp));
+  const published = bus.publish("n", "red");
+  assert(!subscriptions.some(({ caughtUp }) => caughtUp));
+  await published;
+  assert((await Promise.all(received)).every(({ value }) => value?.text() === "red"));
+});

@@ -269,9 +269,7 @@ export class Scheduler {
         progress.sentBytes = queue.sentBytes;
         progress.since = now;
         this.#pollIntervalMs = MIN_POLL_INTERVAL_MS;
-        if (oldestEventTime !== undefined && (isDone || queue.oldestEventTime !== oldestEventTime)) {
-          queue.onSent?.(oldestEventTime);
-        }
+        if (oldestEventTime !== undefined && queue.oldestEventTime !== oldestEventTime) queue.onSent?.(oldestEventTime);
       } else if (now - progress.since > this.#options.stallTimeoutMs) {
         queue.onStall("the client has read nothing");
       }

@@ -4,6 +4,8 @@ import { cpSync } from "node:fs";
 import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
+import { captureConsole } from "../../../support/console.ts";
+import { until } from "../../../support/deadline.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
@@ -160,4 +162,23 @@ Deno.test("events without a key, a producer or a schedule create no database", a
   await bus.publish("n", "", { headers: { a: "b" }, ttlMs: 1000, time: "2020-05-08T12:34:56Z" });
   assert.deepEqual([await bus.later.list(), await bus.later.cancel("k")], [[], false]);
   assert(!exists(`${directory.path}/work`));
+});
+
+Deno.test("a subscriber that may not open the ledger receives events without a warning", async () => {
+  using directory = temporaryDirectory();
+  using warnings = captureConsole("warn");
+  await using publisher = new DirectoryBus(directory.path);
+  await publisher.publish("n", "1", { key: "k" });
+  const { lstatSync } = Deno;
+  let refusals = 0;
+  using _ = replaceMethod(Deno, "lstatSync", (path) => {
+    if (!String(path).includes("/work/")) return lstatSync(path);
+    refusals++;
+    throw new Deno.errors.PermissionDenied("Permission denied (os error 13)");
+  });
+  await using bus = new DirectoryBus(directory.path);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 1), ["1"]);
+  await until("the scheduler's attempt", () => refusals > 0);
+  await bus.close();
+  assert.deepEqual(warnings.messages, []);
 });

@@ -25,6 +25,8 @@ class ScriptedLog implements Disposable {
   /** A new tail and each scan wait for this. */
   gate: Promise<void> | undefined;
   load: Log<number>["load"];
+  openScans = 0;
+  endedSubscriptions = 0;
   readonly #entries: Entry<number>[] = [];
   readonly #subscriptions = new LogSubscriptions();
   readonly #tails: Tails<number>;
@@ -83,6 +85,7 @@ class ScriptedLog implements Disposable {
     return this.#subscriptions.add({
       filters,
       options: { ...REJECT_ON_LOSS, ...options },
+      onEnd: () => this.endedSubscriptions++,
       open: () => ({
         name: "log",
         tails: this.#tails,
@@ -106,8 +109,13 @@ class ScriptedLog implements Disposable {
   async *#scan(after: number, end: number, hadEvents: boolean): AsyncIterable<Page<number>> {
     if (after >= end) return;
     this.scans.push([after, end, hadEvents]);
-    await this.gate;
-    yield { entries: this.#entries.slice(after, end), reached: end };
+    this.openScans++;
+    try {
+      await this.gate;
+      yield { entries: this.#entries.slice(after, end), reached: end };
+    } finally {
+      this.openScans--;
+    }
   }
 
   [Symbol.dispose](): void {
@@ -311,15 +319,15 @@ Deno.test("a live event does not keep the larger buffer of its payload in memory
   assert.deepEqual([...new Uint8Array(payload.buffer)], [2, 3]);
 });
 
-Deno.test("no subscriber counts as caught up while it has yet to be woken for an event", async () => {
+Deno.test("a subscription that ends during a replay closes its read of the log, and reports its end once", async () => {
   using log = new ScriptedLog();
-  // So many subscribers are woken in several turns.
-  const subscriptions = await Promise.all(Array.from({ length: 1000 }, () => log.follow()));
-  const received = subscriptions.map((events) => takeIds(events, 1));
-  assert(subscriptions.every(({ caughtUp }) => caughtUp));
-  log.publish(1);
-  assert(!subscriptions.some(({ caughtUp }) => caughtUp));
-  assert.deepEqual(new Set((await Promise.all(received)).flat()), new Set([1]));
+  log.publish(10);
+  const events = await log.follow({ from: "start" });
+  assert.equal(log.openScans, 1);
+  log.failure.reject(new Error("the store is gone"));
+  await until("the end of the read", () => log.openScans === 0);
+  await events.return();
+  assert.equal(log.endedSubscriptions, 1);
 });
 
 Deno.test("a subscription that has ended leaves no listener on its signal", async () => {

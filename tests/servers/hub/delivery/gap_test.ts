@@ -205,6 +205,19 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   for (const port of [port2, other.port2]) port.close();
 });
 
+Deno.test("a live gap names only the topics that a client subscribed to, on the same connection", async () => {
+  await using bus = new GivenBus();
+  await using hub = await serveHub(bus, { port: 0, log() {} });
+  using peer = await RawWebSocket.connect(Number(new URL(hub.url).port));
+  await peer.subscribe("a.*", "n");
+  const createGap = (...topics: string[]) => new GapError("bus", { after: undefined, until: last, topics });
+  bus.given[0].give(createGap("other"), createGap("a.1", "other", "a.2"), event(names[4], "1"));
+  assert.deepEqual((await peer.take(2)).map(({ type, payload }) => [type, payload.topics]), [
+    ["__gap", ["a.1", "a.2"]],
+    ["n", undefined],
+  ]);
+});
+
 Deno.test("a hub that was behind reports a gap only to the clients that would have received a removed event", async () => {
   using directory = temporaryDirectory();
   await using bus = new HeldBus(directory.path);

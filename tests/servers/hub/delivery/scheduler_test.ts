@@ -209,6 +209,24 @@ Deno.test("a pause lasts 4 ms for a client that is behind and reads", async () =
   assert.equal(isOver, true);
 });
 
+for (
+  const [client, frames, idleMs] of [["a little behind", 2, 0], ["behind, but has stopped reading", 4, 500]] as const
+) {
+  Deno.test(`a pause does not wait for a client that is ${client}`, async () => {
+    await using scene = new Scene();
+    for (let i = 0; i < frames; i++) scene.send("a".repeat(60_000));
+    await scene.turns(1);
+    now += idleMs;
+    let isOver = false;
+    const pause = scene.scheduler.throttle(65_536)?.then(() => isOver = true);
+    await scene.turns(5);
+    const wasOver = isOver;
+    now += 100;
+    await pause;
+    assert(wasOver);
+  });
+}
+
 Deno.test("the hub pauses when the turn of the event loop is over, also if no client wants its events", async () => {
   await using scene = new Scene();
   now += 100;

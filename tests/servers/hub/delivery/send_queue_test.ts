@@ -192,10 +192,15 @@ Deno.test("a queue sends nothing for frames that have all expired, and goes on w
   assert.deepEqual(socket.frames, ["next"]);
 });
 
-Deno.test("the frames of an event, and their batch, count their bytes of UTF-8", () => {
+Deno.test("the frames of an event have the requested fields, and count their bytes of UTF-8", () => {
   const parts = { id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "grün", via: ["0".repeat(32)] };
   const encoded = new FrameCache().event(new RawEvent({ ...parts, payload: new TextEncoder().encode("é") }));
   const frames = (["none", "position", "via"] as const).map((level) => encoded.frame(level, "p", "ä"));
+  assert.deepEqual(frames.map(({ text }) => ["position" in JSON.parse(text), "via" in JSON.parse(text)]), [
+    [false, false],
+    [true, false],
+    [true, true],
+  ]);
   for (const { text, bytes } of [...frames, new BatchCache().join(frames)]) {
     assert.equal(bytes, new TextEncoder().encode(text).length, text);
   }

@@ -1,5 +1,6 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { DirectoryReads, ListingMutex } from "../../../../lib/servers/ninep/server/directory_reads.ts";
@@ -60,6 +61,17 @@ Deno.test("the open event that was read longest ago is dropped first", async () 
   await open("c");
   for (const file of [a, b]) await read(file, 1);
   assert.deepEqual(looked, ["a", "b", "c", "b"]);
+});
+
+Deno.test("an event that is closed while it is read again takes no memory", async () => {
+  const memory = new MemoryBudget(10_000);
+  const { open } = prepareEventFiles(memory);
+  const [dropped, other] = [await open("a"), await open("b")];
+  const reading = read(dropped, 1);
+  for (const file of [dropped, other]) file.close("clunk");
+  await assert.rejects(reading, /the file was closed/);
+  await setImmediate();
+  assert.equal(memory.bytes, 0);
 });
 
 Deno.test("an open event whose payload was dropped to make room for another one is read again", async () => {

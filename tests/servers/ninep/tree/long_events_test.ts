@@ -1,6 +1,7 @@
 /** Fids that wait for a turn to format a long event. The test's clock ends each turn at once. */
 import assert from "node:assert/strict";
 import { type EventHead, MemoryBus, RawEvent } from "../../../../lib/backends/mod.ts";
+import { isTurnOver } from "../../../../lib/platform/async/fair_share.ts";
 import { FidEventStream, LARGE_PAYLOAD_BYTES } from "../../../../lib/servers/ninep/tree/event.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { steppedClock } from "../../../support/turns.ts";
@@ -36,6 +37,7 @@ async function readLongEvents(bus: MemoryBus, filters = TOPICS): Promise<string[
     await until("the subscription", () => fid.filters !== undefined);
   }
   using _clock = steppedClock(3);
+  while (!isTurnOver());
   for (const topic of new Set(filters)) bus.publish(topic, PAYLOAD);
   return await within(Promise.all(answers), "the answers");
 }
