@@ -85,3 +85,11 @@ Deno.test("a subscription that resumes until now returns an event that was publi
     ]);
   }
 });
+
+Deno.test("a subscription to the latest or the retained events refuses an end time", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const from of ["latest", "retained"] as const) {
+    assert.throws(() => bus.subscribe(">", { from, until: { before: "2026-05-08T12:00Z" } }), { code: "invalid" });
+  }
+});
