@@ -1,11 +1,12 @@
-/** The advice to prune a large directory, or to take a SQLite bus. */
+/** Many files: the advice to prune them or to take a SQLite bus, and a watch that they overflow. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../lib/platform/files/writer.ts";
 import { examine } from "../../cli/commands/examine.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { skipTime } from "../../support/turns.ts";
-import { replace } from "./scripted_watch.ts";
+import { nameAt } from "./bus_files.ts";
+import { FollowerScene, replace } from "./scripted_watch.ts";
 
 /** Adds files to each listing of `events/`, and makes it seem to take two seconds. Real ones take long to create. */
 function padListings(count: number): Disposable {
@@ -53,4 +54,14 @@ Deno.test("doctor advises to prune only a large directory", async () => {
   const { level, found, remedy } = (await examine(directory.path)).size;
   assert.equal(level, "note");
   assert.match(`${found}: ${remedy}`, /all 100000 files after each new event: .*ollie prune.*sqlite:FILE$/);
+});
+
+Deno.test("an event does not overtake one whose watch event was lost while the process was suspended", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  const names = [nameAt(1), nameAt(2)];
+  scene.write(...names);
+  skipTime(2000);
+  scene.watch.appeared(names[1]);
+  await scene.expect(...names);
 });

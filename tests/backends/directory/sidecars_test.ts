@@ -7,7 +7,7 @@ import {
   type RawPublishOptions,
   type RawSubscribeOptions,
 } from "../../../lib/backends/mod.ts";
-import { generateIdentity } from "../../../lib/core/bus/identity.ts";
+import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
 import { until, within } from "../../support/deadline.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
@@ -201,4 +201,67 @@ Deno.test("prune keeps headers without an event for an hour after their arrival,
   using _ = shiftArrivals(() => -3_600_000);
   await pruneDirectory(scene.path, {});
   assert.deepEqual([...Deno.readDirSync(directory)], []);
+});
+
+Deno.test("a linked event waits for the rest of its file in via/, which may have the most hops", async () => {
+  const via = Array.from({ length: MAX_HOPS }, generateIdentity);
+  await using scene = await prepareCopy({ bell: { headers, via } });
+  using _ = shiftArrivals(() => 0);
+  scene.copy("events", "headers", "via");
+  Deno.truncateSync(`${scene.path}/via/${listNames(scene.path)[0]}`, 5);
+  const reading = take(scene.bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 1);
+  await awaitPolls("via");
+  scene.copy("via");
+  assert.deepEqual((await reading)[0].via, via);
+});
+
+for (
+  const [when, end] of Object.entries<(bus: RawBus, file: string) => unknown>({
+    "its event is removed": (_, file) => Deno.removeSync(file),
+    "the bus closes": (bus) => bus.close(),
+  })
+) {
+  Deno.test(`the wait for headers ends when ${when}`, async () => {
+    await using scene = await prepareCopy({ bell: { headers } });
+    using _ = shiftArrivals(() => 0);
+    scene.copy("events");
+    const reading = readTopics(scene.bus);
+    await awaitPolls("headers");
+    const ending = end(scene.bus, `${scene.path}/events/${listNames(scene.path)[0]}`);
+    assert.deepEqual((await within(Promise.all([reading, ending]), "the end of the wait"))[0], []);
+  });
+}
+
+Deno.test("an event without its headers causes no wait when its file seems to arrive in the future", async () => {
+  await using scene = await prepareCopy({ bell: { headers } });
+  using _ = shiftArrivals(() => 3_600_000);
+  scene.copy("events");
+  assert.deepEqual(await within(readTopics(scene.bus), "the event"), ["!bell"]);
+});
+
+Deno.test("an event waits for its headers when the file system records no time of birth", async () => {
+  await using scene = await prepareCopy({ bell: { headers } });
+  scene.copy("events");
+  const { lstatSync } = Deno;
+  using _ = replace("lstatSync", (path) => {
+    const [info, now] = [lstatSync(path), new Date()];
+    return info.isFile ? { ...info, birthtime: null, mtime: now, ctime: now } : info;
+  });
+  const reading = readTopics(scene.bus);
+  await awaitPolls("headers");
+  scene.copy("headers");
+  assert.deepEqual(await reading, ["bell"]);
+});
+
+Deno.test("an event does not count as unreadable when too many files are open to read its headers", async () => {
+  await using scene = await prepareCopy({ bell: { headers } });
+  scene.copy("events", "headers");
+  assert.deepEqual(await readTopics(scene.bus), ["bell"]);
+  const { lstatSync } = Deno;
+  using _ = replace("lstatSync", (path) => {
+    if (`${path}`.includes("/headers/")) throw new Error("Too many open files (os error 24)");
+    return lstatSync(path);
+  });
+  const reading = scene.bus.catalog.read({ id: listNames(scene.path)[0], time: "", topic: "bell" });
+  await assert.rejects(reading, { name: /^(?!Unreadable)/, message: /too many open files/i });
 });
