@@ -1,16 +1,23 @@
 /** Copies of events in a directory, and events that are published once. */
 import assert from "node:assert/strict";
+import fs from "node:fs";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { RefusedEventError } from "../../../../mod.ts";
-import { within } from "../../../support/deadline.ts";
+import { captureConsole } from "../../../support/console.ts";
+import { until, within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { skipTime, steppedClock } from "../../../support/turns.ts";
+import { runSql } from "../../sqlite/database.ts";
 import { listNames, readPayloads } from "../bus_files.ts";
 
+const linuxOnly = { ignore: Deno.build.os !== "linux" };
 const time = "2026-05-03T03:09:37.000000009Z";
 const via = [generateIdentity()];
+const [copyId, nextId] = ["09", "10"].map((ns) => `2026-05-03T03:09:37,0000000${ns}+00:00_n`);
 
 Deno.test("a copy has the time of the event that it is a copy of", async () => {
   using directory = temporaryDirectory();
@@ -106,22 +113,108 @@ Deno.test("a copy waits for another process that writes the same event", async (
   assert.deepEqual(readPayloads(path), ["1"]);
 });
 
-Deno.test("a copy does not wait for ever for a temporary file that another user changes again and again", async () => {
+/** Creates the file of another process that began to copy an event long ago. */
+function startOtherCopy(path: string): Deno.FsFile {
+  Deno.mkdirSync(`${path}/tmp`);
+  const file = Deno.openSync(`${path}/tmp/${copyId}`, { write: true, create: true });
+  file.utimeSync(0, 0);
+  return file;
+}
+
+function failWithoutDescriptors(): never {
+  throw Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
+}
+
+const OTHER_COPIES: Record<string, [id: string, disturb: (file: Deno.FsFile) => Disposable | void]> = {
+  "takes the next name when a stopped process holds its file": [nextId, (file) => file.lockSync(true)],
+  "takes the next name when another user keeps its file new": [
+    nextId,
+    () => replaceMethod(realTime, "dateNow", () => 0),
+  ],
+  "replaces an abandoned file of the far future": [copyId, (file) => file.utimeSync(4e9, 4e9)],
+  "leaves an abandoned file that another process takes while the ledger is read": [nextId, (file) => {
+    const { lstatSync } = Deno;
+    return replaceMethod(Deno, "lstatSync", (path) => {
+      if (String(path).includes("/work/")) file.tryLockSync(true);
+      return lstatSync(path);
+    });
+  }],
+};
+
+for (const [behaviour, [id, disturb]] of Object.entries(OTHER_COPIES)) {
+  Deno.test(`a copy ${behaviour}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    using file = startOtherCopy(path);
+    using _fault = disturb(file) ?? undefined;
+    using _clock = steppedClock(200);
+    await using bus = new DirectoryBus(path);
+    assert.equal((await within(bus.publish("n", "1", { time }), "the copy")).id, id);
+    assert.equal(exists(`${path}/tmp/${copyId}`), id === nextId);
+  });
+}
+
+Deno.test("a copy waits for a process that holds the lock of its file, however old that is", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
+  using file = startOtherCopy(path);
+  file.lockSync(true);
+  const [now, { tryLockSync }] = [realTime.now(), Deno.FsFile.prototype];
+  using _clock = replaceMethod(realTime, "now", () => now);
+  let checks = 0;
+  using _locks = replaceMethod(Deno.FsFile.prototype, "tryLockSync", function (this: Deno.FsFile, exclusive) {
+    if (++checks === 3) Deno.renameSync(`${path}/tmp/${copyId}`, `${path}/events/${copyId}`);
+    return tryLockSync.call(this, exclusive);
+  });
   await using bus = new DirectoryBus(path);
-  await bus.publish("n", "1");
-  const temporary = `${path}/tmp/2026-05-03T03:09:37,000000009+00:00_n`;
-  const change = () => Deno.writeTextFileSync(temporary, "x");
-  change();
-  const changing = setInterval(change, 100);
-  try {
-    const { id } = await within(bus.publish("n", "2", { time }), "the copy");
-    assert.equal(id, "2026-05-03T03:09:37,000000010+00:00_n");
-  } finally {
-    clearInterval(changing);
-  }
+  assert.deepEqual([(await bus.publish("n", "", { time })).id, listNames(path)], [copyId, [copyId]]);
 });
+
+Deno.test("a copy fails when it has no descriptor to check the lock of another process's file", async () => {
+  using directory = temporaryDirectory();
+  using _file = startOtherCopy(directory.path);
+  await using bus = new DirectoryBus(directory.path);
+  const { openSync } = Deno;
+  using _ = replaceMethod(Deno, "openSync", (path, options) => {
+    return String(path).endsWith(copyId) && !options?.createNew ? failWithoutDescriptors() : openSync(path, options);
+  });
+  await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
+  assert(exists(`${directory.path}/tmp/${copyId}`));
+});
+
+Deno.test("a copy fails when it has no descriptor to compare its payload with the stored one", linuxOnly, async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "1", { time });
+  using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
+  await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
+  assert.deepEqual(listNames(directory.path), [copyId]);
+});
+
+Deno.test("a copy with a new key is published although an equal event is stored", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const key of [undefined, "k", "k"]) await bus.publish("n", "1", { time, key });
+  assert.deepEqual(listNames(directory.path), [copyId, nextId]);
+});
+
+for (const [key, renewal] of [[undefined, "renews the time of a file"], ["k", "keeps the time that the ledger has"]]) {
+  Deno.test(`a publisher ${renewal} when its sync has been slow`, async () => {
+    using directory = temporaryDirectory();
+    const { sync } = Deno.FsFile.prototype;
+    using _ = replaceMethod(Deno.FsFile.prototype, "sync", function (this: Deno.FsFile) {
+      if (this.statSync().isFile) {
+        this.utimeSync(0, 0);
+        skipTime(1001);
+      }
+      return sync.call(this);
+    });
+    await using bus = new DirectoryBus(directory.path);
+    const { id } = await bus.publish("n", "1", { key });
+    // Without its lock, an old file in `tmp/` counts as abandoned.
+    assert.equal(Number(Deno.statSync(`${directory.path}/events/${id}`).mtime) > 0, key === undefined);
+  });
+}
 
 Deno.test("an event with an idempotency key is published once in two minutes", async () => {
   using directory = temporaryDirectory();
@@ -147,4 +240,56 @@ Deno.test("concurrent calls with one idempotency key publish one event", async (
   assert.deepEqual([...ids].sort(), listNames(directory.path));
   assert.equal(ids.size, 2);
   await Promise.all(buses.map((bus) => bus.close()));
+});
+
+const UNUSABLE_LEDGERS: Record<string, [damage: (file: string) => void, reason: RegExp]> = {
+  "is corrupt": [(file) => Deno.writeTextFileSync(file, "x".repeat(4096)), /not a database/],
+  "has a newer format": [
+    (file) => runSql(file, "CREATE TABLE t (a); PRAGMA user_version = 999")[Symbol.dispose](),
+    /999/,
+  ],
+};
+
+for (const [fault, [damage, reason]] of Object.entries(UNUSABLE_LEDGERS)) {
+  Deno.test(`a subscriber warns that delayed events wait when the ledger ${fault}`, async () => {
+    using directory = temporaryDirectory();
+    using warnings = captureConsole("warn");
+    Deno.mkdirSync(`${directory.path}/work`);
+    damage(`${directory.path}/work/groups.db`);
+    await using bus = new DirectoryBus(directory.path);
+    await using _events = bus.subscribe("n");
+    await until("the warning", () => warnings.messages.length > 0);
+    assert.match(warnings.messages[0], /^delayed events wait: /);
+    assert.match(warnings.messages[0], reason);
+  });
+}
+
+Deno.test("a ping fails for an unusable work/ only if the process may publish", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  Deno.writeTextFileSync(`${directory.path}/work`, "");
+  await using bus = new DirectoryBus(directory.path);
+  await assert.rejects(bus.ping(), /cannot use .*work/);
+  const { openSync } = Deno;
+  using _ = replaceMethod(Deno, "openSync", (path, options) => {
+    if (options?.write) throw new Deno.errors.PermissionDenied("Permission denied (os error 13)");
+    return openSync(path, options);
+  });
+  await bus.ping();
+});
+
+Deno.test("a bus on a network file system refuses only the events that need the ledger", linuxOnly, async () => {
+  using directory = temporaryDirectory();
+  {
+    await using local = new DirectoryBus(directory.path);
+    await local.publish("n", "local", { key: "local" });
+  }
+  const { statSync } = Deno;
+  using _device = replaceMethod(Deno, "statSync", (path) => ({ ...statSync(path), dev: 1 }));
+  using _nfs = replaceMethod(fs, "statfsSync", () => Object({ type: 0x6969 }));
+  await using bus = new DirectoryBus(directory.path);
+  await assert.rejects(bus.publish("n", "keyed", { key: "k" }), { name: "RefusedEventError", code: "unsupported" });
+  await bus.publish("n", "plain");
+  await bus.ping();
+  assert.deepEqual(readPayloads(directory.path), ["local", "plain"]);
 });

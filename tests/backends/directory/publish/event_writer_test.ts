@@ -1,5 +1,6 @@
 /** A publisher syncs each event, leaves no file of a failed event, and replaces no event of another publisher. */
 import assert from "node:assert/strict";
+import fs from "node:fs";
 import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
 import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import { replaceMethod } from "../../../support/replace.ts";
@@ -79,14 +80,97 @@ Deno.test("a publisher syncs nothing for an event with `sync: false`, until a co
   assert.deepEqual(new Set(recorded.steps), new Set(["rename", ...inodes]));
 });
 
-Deno.test("a publisher skips a taken name also after it has published many events", async () => {
+for (const [state, existsSync] of Object.entries({ works: fs.existsSync, fails: () => false })) {
+  Deno.test(`a publisher skips a taken name after many events, when existsSync ${state}`, async () => {
+    using _ = replaceMethod(fs, "existsSync", existsSync);
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    // By then, the publisher checks its names with another, faster call.
+    const count = 800;
+    const taken = formatName(MOMENT + BigInt(count - 1), "n");
+    make(path, [taken], "theirs");
+    await using bus = new DirectoryBus(path, { clock: clockFrom(MOMENT), sync: false });
+    await Promise.all(Array.from({ length: count }, () => bus.publish("n", "")));
+    assert.deepEqual([Deno.readTextFileSync(`${path}/events/${taken}`), listNames(path).length], ["theirs", count + 1]);
+  });
+}
+
+Deno.test("a bus with `sync: false` syncs no event, also one with a key", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  using recorded = recordSyncs();
+  for (const key of [undefined, "a", "b"]) await bus.publish("n", "", { key });
+  assert.deepEqual(recorded.steps, ["rename", "rename", "rename"]);
+});
+
+for (const sync of [true, false]) {
+  Deno.test(`the ledger syncs events/ before it forgets a batch when only ${sync ? "that" : "the next"} one syncs`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publish("n", "", { key: "a", sync });
+    using recorded = recordSyncs();
+    await bus.publish("n", "", { key: "b", sync: !sync });
+    assert(
+      recorded.steps.slice(0, recorded.steps.indexOf("rename")).includes(Deno.statSync(`${directory.path}/events`).ino),
+    );
+  });
+}
+
+Deno.test("a tick syncs events/ when it has renamed the file of a failed publisher", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "", { key: "first" });
+  {
+    using _fault = FAULTS.rename();
+    await assert.rejects(bus.publish("n", "", { key: "k" }), { code: "unknown-outcome" });
+  }
+  using recorded = recordSyncs();
+  await bus.later.publishDue?.();
+  assert.deepEqual(recorded.steps, ["rename", Deno.statSync(`${directory.path}/events`).ino]);
+});
+
+/** Fails to open the files that `isRefused` selects, with the error of a code. */
+function refuseOpening(code: string, isRefused: (path: string) => boolean): Disposable {
+  const { openSync } = Deno;
+  return replaceMethod(Deno, "openSync", (path, options) => {
+    if (!isRefused(String(path))) return openSync(path, options);
+    throw Object.assign(code === "EACCES" ? new Deno.errors.PermissionDenied(code) : new Error(code), { code });
+  });
+}
+
+for (
+  const [fault, code, refused, reason] of [
+    ["may not read events/", "EACCES", /\/events$/, /may not read events.*--no-sync/],
+    ["cannot open events/", "EIO", /\/events$/, /: EIO$/i],
+    ["may not write to tmp/", "EACCES", /\/tmp\/[^/]*_n$/, /ollie doctor checks the permissions/],
+    ["has no descriptor", "EMFILE", /\/tmp\/[^/]*_n$/, /EMFILE|open files/i],
+    ["cannot create the file of the headers", "EIO", /\/headers\/[^/]*_n$/, /: EIO$/i],
+    ["may not use colons in names", "EINVAL", /:[^/]*$/, /colon/],
+  ] as const
+) {
+  Deno.test(`a publisher reports the reason and publishes nothing when it ${fault}`, async () => {
+    using directory = temporaryDirectory();
+    make(directory.path, []);
+    await using bus = new DirectoryBus(directory.path);
+    using _ = refuseOpening(code, (path) => refused.test(path));
+    await assert.rejects(bus.publish("n", "", { headers: { a: "1" } }), reason);
+    assert.deepEqual(listNames(directory.path), []);
+  });
+}
+
+Deno.test("a publisher makes smaller batches when it runs out of descriptors", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  // By then, the publisher checks its names with another, faster call.
-  const count = 800;
-  const taken = formatName(MOMENT + BigInt(count - 1), "n");
-  make(path, [taken], "theirs");
-  await using bus = new DirectoryBus(path, { clock: clockFrom(MOMENT), sync: false });
-  await Promise.all(Array.from({ length: count }, () => bus.publish("n", "")));
-  assert.deepEqual([Deno.readTextFileSync(`${path}/events/${taken}`), listNames(path).length], ["theirs", count + 1]);
+  await using bus = new DirectoryBus(path);
+  using _ = refuseOpening("EMFILE", (file) => file.endsWith("_n") && [...Deno.readDirSync(`${path}/tmp`)].length > 1);
+  await Promise.all([..."12345"].map((payload) => bus.publish("n", payload)));
+  assert.deepEqual(readPayloads(path), [..."12345"]);
+});
+
+Deno.test("events with the same headers each get a file when hard links fail", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  using _ = replaceMethod(Deno, "linkSync", failWithIoError);
+  const published = await Promise.all(["1", "2"].map((text) => bus.publish("n", text, { headers: { a: "1" } })));
+  for (const { id } of published) assert.equal(Deno.readTextFileSync(`${directory.path}/headers/${id}`), '{"a":"1"}');
 });

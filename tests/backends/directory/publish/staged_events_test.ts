@@ -47,11 +47,11 @@ for (
   });
 }
 
-/** Fails each rename into `events/`, as a full disk does. */
-function refuseRenames(): Disposable {
+/** Fails each rename into `events/`, or to one name there, as a full disk does. */
+function refuseRenames(name = ""): Disposable {
   const { renameSync } = Deno;
   Deno.renameSync = (from, to) => {
-    if (String(to).includes("/events/")) throw new Error("No space left on device (os error 28)");
+    if (String(to).includes(`/events/${name}`)) throw new Error("No space left on device (os error 28)");
     renameSync(from, to);
   };
   return { [Symbol.dispose]: () => void (Deno.renameSync = renameSync) };
@@ -182,3 +182,102 @@ Deno.test("a subscriber that may not open the ledger receives events without a w
   await bus.close();
   assert.deepEqual(warnings.messages, []);
 });
+
+const time = "2026-05-03T03:09:37.000000009Z";
+const copyId = "2026-05-03T03:09:37,000000009+00:00_n";
+
+Deno.test("a copy leaves the old file with its name in tmp/ when the ledger has accepted that", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  {
+    using _ = refuseRenames(copyId);
+    await assert.rejects(bus.publish("n", "1", { time, key: "k" }), { code: "unknown-outcome" });
+    Deno.utimeSync(`${directory.path}/tmp/${copyId}`, 1, 1);
+    await bus.publish("n", "2", { time });
+  }
+  await bus.later.publishDue?.();
+  assert.deepEqual(readPayloads(directory.path), ["1", "2"]);
+});
+
+Deno.test("a tick does not publish a partial file that has the name of a staged one", async () => {
+  using directory = temporaryDirectory();
+  await stageEvents(directory.path);
+  for (const { name } of Deno.readDirSync(`${directory.path}/tmp`)) Deno.truncateSync(`${directory.path}/tmp/${name}`);
+  await using bus = new DirectoryBus(directory.path);
+  await bus.later.publishDue?.();
+  assert.deepEqual(readPayloads(directory.path), ["0"]);
+});
+
+for (const state of ["holds", "has just moved"]) {
+  Deno.test(`a tick succeeds when it cannot move a staged file that its writer ${state}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await using bus = new DirectoryBus(path);
+    const { renameSync } = Deno;
+    using _ = refuseRenames();
+    await assert.rejects(bus.publish("n", "1", { time, key: "k" }), { code: "unknown-outcome" });
+    using file = Deno.openSync(`${path}/tmp/${copyId}`);
+    if (state === "holds") file.lockSync(true);
+    using _denied = replaceMethod(Deno, "renameSync", (from, to) => {
+      if (state !== "holds") renameSync(from, to);
+      throw new Deno.errors.PermissionDenied("Operation not permitted (os error 1)");
+    });
+    assert.deepEqual(await bus.later.publishDue?.(), []);
+  });
+}
+
+for (const [action, code] of [["published", undefined], ["removed", "unknown-outcome"]]) {
+  Deno.test(`a publisher reports ${code ?? "success"} when another process has ${action} its staged file`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    const { renameSync } = Deno;
+    using _ = replaceMethod(Deno, "renameSync", (from, to) => {
+      if (String(to).endsWith(copyId)) renameSync(from, action === "published" ? to : `${directory.path}/removed`);
+      renameSync(from, to);
+    });
+    const [result] = await bus.publishBatch([{ topic: "n", payload: "1", options: { time, key: "k" } }]);
+    assert.equal(Object(result).code, code);
+  });
+}
+
+Deno.test("a key stays unused when the file of its event is removed before the commit", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  {
+    const { sync } = Deno.FsFile.prototype;
+    using _ = replaceMethod(Deno.FsFile.prototype, "sync", function (this: Deno.FsFile) {
+      if (this.statSync().isFile) Deno.removeSync(`${directory.path}/tmp/${copyId}`);
+      return sync.call(this);
+    });
+    await assert.rejects(bus.publish("n", "1", { time, key: "k" }), /has been removed; publish the event again/);
+  }
+  await bus.publish("n", "again", { key: "k" });
+  assert.deepEqual(readPayloads(directory.path), ["again"]);
+});
+
+Deno.test("a batch with a key takes a copy of a stored event for that event", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "1", { time });
+  const [copy] = await Promise.all([bus.publish("n", "1", { time }), bus.publish("n", "2", { key: "k" })]);
+  assert.deepEqual([copy.id, readPayloads(directory.path).sort()], [copyId, ["1", "2"]]);
+});
+
+for (const isIoError of [true, false]) {
+  const outcome = isIoError ? "keeps its file when an I/O error" : "leaves no file when another error";
+  Deno.test(`an event with a key ${outcome} fails its commit`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publish("n", "0", { key: "0" });
+    const { run } = Sqlite.prototype;
+    using _ = replaceMethod(Sqlite.prototype, "run", function (this: Sqlite, statement, ...values) {
+      if (statement !== "COMMIT") return run.call(this, statement, ...values);
+      throw Object.assign(new Error(isIoError ? "disk I/O error" : "logic error"), { code: "ERR_SQLITE_ERROR" });
+    });
+    const [result] = await bus.publishBatch([{ topic: "n", payload: "1", options: { time, key: "k" } }]);
+    assert.match(String(result), /(disk I\/O|logic) error/);
+    // The next process may recover such a commit.
+    const isKept = exists(`${directory.path}/tmp/${copyId}`);
+    assert.deepEqual([Object(result).code === "unknown-outcome", isKept], [isIoError, isIoError]);
+  });
+}
