@@ -2,9 +2,18 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { setImmediate } from "node:timers/promises";
-import type { Entry, Log, Page, RawSubscribeOptions, RawSubscription } from "../../../../lib/backends/mod.ts";
+import type {
+  Entry,
+  Log,
+  LogQuery,
+  LogStart,
+  Page,
+  RawSubscribeOptions,
+  RawSubscription,
+} from "../../../../lib/backends/mod.ts";
 import { LogSubscriptions, RawEvent, type TailListener, Tails } from "../../../../lib/backends/mod.ts";
-import { GapError } from "../../../../mod.ts";
+import { getCeiling } from "../../../../lib/platform/runtime/memory_ceilings.ts";
+import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { awaitReady, REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 
@@ -25,6 +34,11 @@ class ScriptedLog implements Disposable {
   /** A new tail and each scan wait for this. */
   gate: Promise<void> | undefined;
   load: Log<number>["load"];
+  locate: ((head: number) => Promise<LogStart<number>>) | undefined;
+  /** The entries of a page, and the memory that a scan reserves for it. */
+  pageSize = { entries: Infinity, bytes: 1 };
+  /** The fraction of a full page that each read was granted. */
+  readonly grants: number[] = [];
   openScans = 0;
   endedSubscriptions = 0;
   readonly #entries: Entry<number>[] = [];
@@ -44,15 +58,15 @@ class ScriptedLog implements Disposable {
 
   /** Stores events, of which the tails know nothing yet. */
   store(count: number, payload = new Uint8Array(0)): void {
-    for (let i = 0; i < count; i++) this.#add((key) => new RawEvent({ ...key, topic: "n", payload }));
+    for (let i = 0; i < count; i++) this.add((key) => new RawEvent({ ...key, topic: "n", payload }));
   }
 
   /** Stores references to events, one for each topic. */
   storeReferences(...topics: (string | undefined)[]): void {
-    for (const topic of topics) this.#add((key) => ({ ...key, topic, isRemoved: false }));
+    for (const topic of topics) this.add((key) => ({ ...key, topic, isRemoved: false }));
   }
 
-  #add(createContent: (key: ReturnType<typeof toKey>) => Entry<number>["content"]): void {
+  add(createContent: (key: ReturnType<typeof toKey>) => Entry<number>["content"]): void {
     const offset = this.#entries.length + 1;
     this.#entries.push({ offset, content: createContent(toKey(offset)) });
   }
@@ -82,18 +96,18 @@ class ScriptedLog implements Disposable {
   subscribe(options: RawSubscribeOptions = {}, filters = [">"]): RawSubscription {
     const { from } = options;
     const after = from === "start" ? 0 : typeof from === "object" && "after" in from ? Number(from.after) : undefined;
-    return this.#subscriptions.add({
+    return this.#subscriptions.add<number>({
       filters,
       options: { ...REJECT_ON_LOSS, ...options },
       onEnd: () => this.endedSubscriptions++,
-      open: () => ({
+      open: (query) => ({
         name: "log",
         tails: this.#tails,
         compare: (a, b) => a - b,
         format: String,
         head: () => Promise.resolve(this.#entries.length),
-        locate: (head) => Promise.resolve({ after: after ?? head }),
-        scan: (...range) => this.#scan(...range),
+        locate: this.locate ?? ((head) => Promise.resolve({ after: after ?? head })),
+        scan: (...range) => this.#scan(query, ...range),
         load: this.load,
       }),
     });
@@ -106,13 +120,17 @@ class ScriptedLog implements Disposable {
     return subscription;
   }
 
-  async *#scan(after: number, end: number, hadEvents: boolean): AsyncIterable<Page<number>> {
+  async *#scan(query: LogQuery, after: number, end: number, hadEvents: boolean): AsyncIterable<Page<number>> {
     if (after >= end) return;
     this.scans.push([after, end, hadEvents]);
     this.openScans++;
     try {
       await this.gate;
-      yield { entries: this.#entries.slice(after, end), reached: end };
+      for (; after < end; after += this.pageSize.entries) {
+        const reached = Math.min(end, after + this.pageSize.entries);
+        this.grants.push(query.reservePage(this.pageSize.bytes));
+        yield { entries: this.#entries.slice(after, reached), reached };
+      }
     } finally {
       this.openScans--;
     }
@@ -337,4 +355,139 @@ Deno.test("a subscription that has ended leaves no listener on its signal", asyn
   assert.equal(getEventListeners(signal, "abort").length, 1);
   await events.return();
   assert.equal(getEventListeners(signal, "abort").length, 0);
+});
+
+Deno.test("a subscriber skips other topics and data that is not an event, whether stored or live", async () => {
+  using log = new ScriptedLog();
+  const live = await awaitReady(log.subscribe({}, ["n"]));
+  log.add(() => undefined);
+  log.add((key) => new RawEvent({ ...key, topic: "other", payload: new Uint8Array(0) }));
+  log.publish(1);
+  const stored = log.subscribe({ from: "start" }, ["n"]);
+  assert.deepEqual([await takeIds(live, 1), await takeIds(stored, 1)], [[3], [3]]);
+});
+
+Deno.test("a subscription fails and leaves its tail when the log cannot find its start", async () => {
+  using log = new ScriptedLog();
+  log.locate = () => Promise.reject(new Error("the store is gone"));
+  const events = log.subscribe();
+  await assert.rejects(within(events.ready, "readiness"), /the store is gone/);
+  assert.deepEqual([log.tails.size, log.endedSubscriptions], [0, 1]);
+  await assert.rejects(take(events, 1), /the store is gone/);
+});
+
+for (const [error, nextId] of [[new UnreadableEventError("damaged"), 2], [new Error("busy"), 1]] as const) {
+  Deno.test(`a subscriber continues with event ${nextId} when event 1 fails to load with ${error.name}`, async () => {
+    using log = new ScriptedLog();
+    log.load = (reference) => {
+      if (errors.length > 0) throw errors.pop();
+      return new RawEvent({ ...reference, topic: "n", payload: new Uint8Array(0) });
+    };
+    const errors = [error];
+    log.storeReferences("n", "n");
+    const events = log.subscribe({ from: "start", until: "now" });
+    await assert.rejects(take(events, 1), error);
+    assert.deepEqual(await takeIds(events, 1), [nextId]);
+  });
+}
+
+Deno.test("a subscriber has no position within a snapshot, and then has that of the log", async () => {
+  using log = new ScriptedLog();
+  log.publish(5);
+  const entries = [2, 4].map((id) => ({
+    offset: undefined,
+    content: new RawEvent({ ...toKey(id), topic: "n", payload: new Uint8Array(0) }),
+  }));
+  log.locate = (after) => Promise.resolve({ after, snapshot: { pages: [{ entries, reached: undefined }] } });
+  const events = await log.follow();
+  log.publish(1);
+  assert.deepEqual([events.position, await takeIds(events, 1), events.position], [undefined, [2], undefined]);
+  assert.deepEqual([await takeIds(events, 2), events.position], [[4, 6], "6"]);
+});
+
+for (const [when, isShort, reads] of [["before", false, 2], ["only when", true, 1]] as const) {
+  Deno.test(`a replay reads a ${isShort ? "short" : "full"} page ${when} the subscriber asks for it`, async () => {
+    using log = new ScriptedLog();
+    log.pageSize = { entries: 2, bytes: isShort ? 2 * getCeiling("replayPages") : 1 };
+    log.store(8);
+    const events = await log.follow({ from: "start", until: "now" });
+    assert.equal(log.grants.length, 1);
+    await take(events, isShort ? 2 : 1);
+    await setImmediate();
+    assert.deepEqual([log.grants.length, events.unreadTime], [reads, toKey(2).time]);
+    assert.equal((await takeIds(events, 8)).at(-1), 8);
+    assert.deepEqual([events.position, events.unreadTime], ["8", undefined]);
+  });
+}
+
+Deno.test("a replay gives back the memory for its pages when it ends or reaches the live events", async () => {
+  using log = new ScriptedLog();
+  log.pageSize.bytes = getCeiling("replayPages");
+  log.publish(1);
+  await (await log.follow({ from: "start" })).return();
+  await take(await log.follow({ from: "start" }), 1);
+  await setImmediate();
+  const gate = Promise.withResolvers<void>();
+  log.gate = gate.promise;
+  await (await log.follow({ from: "start" })).return();
+  gate.resolve();
+  await until("the end of the read", () => log.openScans === 0);
+  for (let i = 0; i < 2; i++) await log.follow({ from: "start" });
+  assert.deepEqual(log.grants.map((fraction) => fraction === 1), [true, true, true, true, false]);
+});
+
+Deno.test("a replay with an end time reports the tombstones after it, and loads no event from then on", async () => {
+  using log = new ScriptedLog();
+  log.load = () => assert.fail("it loads an event");
+  log.store(1);
+  log.storeReferences("n");
+  log.add((key) => ({ ...key, topic: "n", isRemoved: true }));
+  const events = log.subscribe({ from: "start", until: { before: toKey(2).time } });
+  assert.deepEqual(await takeIds(events, 1), [1]);
+  await assert.rejects(take(events, 1), { name: "GapError", after: "1", until: toKey(3) });
+  assert.deepEqual(await takeIds(events, 1), []);
+});
+
+Deno.test("a subscriber from the start gets a gap only for events that were stored after it began", async () => {
+  using log = new ScriptedLog();
+  log.load = () => "gone";
+  log.storeReferences("old");
+  log.report();
+  const events = await log.follow({ from: "start" });
+  log.storeReferences("new");
+  log.report();
+  await assert.rejects(take(events, 1), { name: "GapError", after: undefined, topics: ["new"] });
+});
+
+Deno.test("a subscriber that has fallen behind loses no event in an interruption", async () => {
+  using log = new ScriptedLog();
+  const events = await log.follow();
+  log.publish(3, new Uint8Array(2 * MIB));
+  for (const tail of log.tails.keys()) tail.reportInterruption();
+  assert.deepEqual([events.position, await takeIds(events, 3)], ["0", [1, 2, 3]]);
+});
+
+Deno.test("a subscriber that was ahead of the tail is idle again when the tail has reached it", async () => {
+  using log = new ScriptedLog();
+  log.store(2);
+  let isCaughtUp: boolean | undefined;
+  const events = await log.follow({ from: { after: "2" }, onIdle: () => isCaughtUp = events.caughtUp });
+  events.next();
+  log.report(1);
+  assert.equal(isCaughtUp, false);
+  log.report();
+  await until("the call of onIdle", () => isCaughtUp === true);
+});
+
+Deno.test("some subscribers read the log when all queues together exceed their memory", async () => {
+  using log = new ScriptedLog();
+  const payload = new Uint8Array(3 * MIB);
+  const topics = Array.from({ length: getCeiling("liveEvents") / payload.length + 2 }, (_, index) => `t${index}`);
+  const subscriptions = await Promise.all(topics.map((topic) => awaitReady(log.subscribe({}, [topic]))));
+  await setImmediate();
+  for (const topic of topics) log.add((key) => new RawEvent({ ...key, topic, payload }));
+  log.report();
+  await setImmediate();
+  for (const [index, events] of subscriptions.entries()) assert.deepEqual(await takeIds(events, 1), [index + 1]);
+  assert.ok(log.scans.length > 0 && log.scans.length < topics.length, `${log.scans.length} scans`);
 });
