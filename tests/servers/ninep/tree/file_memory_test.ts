@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { Errno } from "../../../../lib/protocols/ninep/error.ts";
 import { DirectoryReads, ListingMutex } from "../../../../lib/servers/ninep/server/directory_reads.ts";
 import { createEventFile } from "../../../../lib/servers/ninep/tree/event_file.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
@@ -61,6 +62,12 @@ Deno.test("the open event that was read longest ago is dropped first", async () 
   await open("c");
   for (const file of [a, b]) await read(file, 1);
   assert.deepEqual(looked, ["a", "b", "c", "b"]);
+});
+
+Deno.test("the file of an event cannot be opened once the event has been removed", async () => {
+  const entry = { id: "a", name: "a", time: "2026-05-08T12:34:56Z", topic: "n", bytes: 1 };
+  const file = createEventFile({ read: () => Promise.resolve(undefined) }, entry);
+  await assert.rejects(async () => await file.open(how(new MemoryBudget(10_000))), { errno: Errno.ENOENT });
 });
 
 Deno.test("an event that is closed while it is read again takes no memory", async () => {
