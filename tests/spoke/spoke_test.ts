@@ -4,8 +4,9 @@ import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";
 import { createEvent, getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
-import { within } from "../support/deadline.ts";
+import { until, within } from "../support/deadline.ts";
 import { freePort } from "../support/ports.ts";
+import { replaceMethod } from "../support/replace.ts";
 import { announced } from "./announced.ts";
 
 /** Waits until all events that a peer has sent before have been dispatched. */
@@ -339,4 +340,91 @@ Deno.test("a listener with `once` that adds itself again misses no event", async
   peer.events(1, 2, 3);
   await delivered(spoke, peer);
   assert.deepEqual(heard, [1, 2, 3]);
+});
+
+Deno.test("a Spoke keeps a listener that was added again when the signal of its first addition aborts", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(new URL(hub.url));
+  const heard: unknown[] = [];
+  const listener = ({ detail }: SpokeEvent) => heard.push(detail);
+  const stop = new AbortController();
+  spoke.addEventListener("n", listener, { signal: stop.signal });
+  spoke.removeEventListener("n", listener);
+  spoke.addEventListener("n", listener);
+  stop.abort();
+  spoke.addEventListener("none", undefined as never);
+  const peer = await hub.next();
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
+  peer.events(1);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard, [1]);
+});
+
+Deno.test("a Spoke asks for a refused name on later connections only while it is refused and has a listener", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const listener = () => {};
+  for (const name of ["kept", "removed"]) spoke.addEventListener(name, listener);
+  let peer = await hub.next();
+  for (const name of ["kept", "removed"]) {
+    await Promise.all([announced(spoke, "__error"), peer.refuse("you may not", name)]);
+  }
+  spoke.removeEventListener("removed", listener);
+  for (const start of [{ replay: 0 }, { after: "p0" }]) {
+    peer.close();
+    peer = await hub.next();
+    assert.deepEqual(await peer.accept("p0"), { topic: ["kept"], ...start });
+    await within(spoke.ready, "readiness");
+  }
+});
+
+Deno.test("ready waits for a subscription from now, and not for a replay", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  spoke.subscribe("stored", { from: "start" });
+  const peer = await hub.next();
+  await peer.expect("__subscribe");
+  await within(spoke.ready, "readiness");
+  spoke.subscribe("n");
+  const rejected = assert.rejects(within(spoke.ready, "the error"), { code: "refused" });
+  await Promise.all([peer.refuse("you may not"), rejected]);
+});
+
+Deno.test("a Spoke reports no error to its listeners when it is closed", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const errors: string[] = [];
+  spoke.addEventListener("__error", ({ detail }) => errors.push(detail.reason));
+  spoke.addEventListener("n", () => {});
+  await (await hub.next()).accept("p0");
+  await within(spoke.ready, "readiness");
+  await spoke.close();
+  assert.deepEqual(errors, []);
+});
+
+Deno.test("a Spoke refuses an unknown option", () => {
+  assert.throws(() => new Spoke("ws://127.0.0.1:1/", { maxQueue: 1 } as never).close(), /maxQueue/);
+});
+
+Deno.test("a Spoke on a port closes when its page is left for good", async () => {
+  using stack = new DisposableStack();
+  const page = new EventTarget();
+  stack.use(replaceMethod(globalThis, "addEventListener", page.addEventListener.bind(page)));
+  stack.adopt(
+    Object.assign(globalThis, { onpagehide: null }),
+    (global) => Reflect.deleteProperty(global, "onpagehide"),
+  );
+  const { port1, port2 } = new MessageChannel();
+  await using hub = new ScriptedHub();
+  await using reconnecting = new Spoke(hub.url);
+  await using spoke = new Spoke({ port: port1 });
+  stack.dispose();
+  await using _peer = new Spoke(port2);
+  page.dispatchEvent(Object.assign(new Event("pagehide"), { persisted: true }));
+  await within(Promise.all([spoke.ready, reconnecting.ready]), "readiness");
+  page.dispatchEvent(Object.assign(new Event("pagehide"), { persisted: false }));
+  await until("the end", () => !spoke.connected);
+  await assert.rejects(spoke.ready, { code: "closed" });
+  await within(reconnecting.ready, "readiness");
+  assert.equal(spoke.url, "");
 });

@@ -244,3 +244,92 @@ Deno.test("a subscription that is added to a closed client fails", async () => {
   recorder.subscribe("n");
   await assert.rejects(within(recorder.waitUntilSubscribed(), "the error"), { code: "closed" });
 });
+
+for (const [position, start, gaps] of [["p9", { after: "p9" }, 0], [undefined, { replay: 0 }, 1]] as const) {
+  Deno.test(`a client does not repeat a finished replay when it reconnects ${gaps ? "without" : "with"} a position`, async () => {
+    await using hub = new ScriptedHub();
+    await using recorder = new Recorder(hub.url);
+    recorder.subscribe("n", "retained");
+    const first = await hub.next();
+    const request = await first.expect("__subscribe");
+    first.send({ type: "__position", payload: { ref: request.ref, end: "p8" } });
+    first.subscribed(request, position);
+    await within(recorder.waitUntilSubscribed(), "readiness");
+    first.close();
+    const second = await hub.next();
+    assert.deepEqual(await second.accept(position), { topic: ["n"], ...start });
+    second.events(10);
+    await recorder.until("n 10");
+    assert.equal(recorder.told.filter((line) => line.startsWith("missed")).length, gaps);
+  });
+}
+
+for (
+  const [code, fields] of [
+    ["gap", { refused: true }],
+    ["forbidden", { refused: true, code: "forbidden" }],
+    ["unreadable", { code: "unreadable" }],
+  ] as const
+) {
+  Deno.test(`a subscription's ready rejects with the code ${code} when it cannot resume`, async () => {
+    await using hub = new ScriptedHub();
+    await using recorder = new Recorder(hub.url);
+    recorder.subscribe("n");
+    (await acceptAll(hub, { ready: recorder.waitUntilSubscribed() })).close();
+    const second = await hub.next();
+    const { ref } = await second.expect("__subscribe");
+    const ready = recorder.waitUntilSubscribed();
+    second.send({ type: "__error", payload: { ...fields, reason: "no", topic: ["n"], ref } });
+    await assert.rejects(within(ready, "the error"), { code });
+  });
+}
+
+for (
+  const [cause, code, filters, isConfirmed] of [
+    ["its replay is forbidden before it is live", "forbidden", ["n"], true],
+    ["the bus is unavailable before it has begun", "unavailable", ["n"], false],
+    ["the request that it shares is unsupported", "unsupported", ["m", "n"], false],
+  ] as const
+) {
+  Deno.test(`a subscription fails without a second request when ${cause}`, async () => {
+    await using hub = new ScriptedHub();
+    await using recorder = new Recorder(hub.url);
+    for (const filter of filters) recorder.subscribe(filter, { after: "p1" });
+    const peer = await hub.next();
+    const { ref } = await peer.expect("__subscribe");
+    if (isConfirmed) peer.send({ type: "__subscribed", payload: { topic: filters, ref } });
+    peer.send({ type: "__error", payload: { code, reason: "no", topic: filters, ref } });
+    await recorder.until("refused n");
+    assert.deepEqual(recorder.told.slice(1), filters.map((filter) => `refused ${filter}: ${code}`));
+  });
+}
+
+Deno.test("a client resumes after the last reported position when a cancelled replay becomes live late", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  const first = await acceptAll(hub);
+  recorder.subscribe("cancelled", "start");
+  const request = await first.expect("__subscribe");
+  recorder.unsubscribe("cancelled");
+  first.send({ type: "__position", payload: { position: "p5" } });
+  first.subscribed(request, "p9");
+  first.send({ ...createEvent("n", 6), position: undefined });
+  await recorder.until("n 6");
+  first.close();
+  assert.deepEqual(await (await hub.next()).accept("p9"), { topic: ["n"], after: "p5" });
+});
+
+Deno.test("a new subscription fails without a gap when the hub refuses the position at which another resumes", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("old");
+  const first = await acceptAll(hub, { ready: recorder.waitUntilSubscribed() });
+  const observer = { onDisconnect: () => recorder.subscribe("new", { after: "p0" }) };
+  recorder.client.observers.add(observer);
+  first.close();
+  const second = await hub.next();
+  recorder.client.observers.delete(observer);
+  for (let i = 0; i < 2; i++) await second.refuse("no such position");
+  for (const line of ["refused old: gap", "refused new: refused"]) await recorder.until(line);
+});

@@ -54,6 +54,8 @@ export class ScriptedHub implements AsyncDisposable {
     options: {
       readonly port?: number;
       readonly answer?: string | null;
+      /** Whether it selects the first subprotocol, so that a client waits for the answer only briefly. */
+      readonly echoes?: boolean;
       readonly refuse?: (request: Request) => Response | undefined;
     } = {},
   ) {
@@ -65,7 +67,7 @@ export class ScriptedHub implements AsyncDisposable {
         if (refusal !== undefined) return refusal;
         const protocols = request.headers.get("sec-websocket-protocol")?.split(/, */) ?? [];
         const { socket, response } = Deno.upgradeWebSocket(request, {
-          protocol: protocols.find((name) => name === HUB_SUBPROTOCOL),
+          protocol: options.echoes ? protocols[0] : protocols.find((name) => name === HUB_SUBPROTOCOL),
         });
         const peer = new Peer(socket, protocols);
         this.#all.add(peer);

@@ -254,3 +254,30 @@ for (const [eventMs, expected] of [[0, 8], [0.5, 4]]) {
     assert.equal(events, expected);
   });
 }
+
+Deno.test("a pause ends when the scheduler is closed with events that it has yet to flush", async () => {
+  await using scene = new Scene();
+  scene.gather("a");
+  let isOver = false;
+  scene.scheduler.throttle(65_536)?.then(() => isOver = true);
+  scene.scheduler.close();
+  await scene.turns(5);
+  const wasOver = isOver;
+  // This ends a pause that would go on for ever.
+  scene.scheduler.flush();
+  assert(wasOver);
+});
+
+for (const isImmediate of [false, true]) {
+  Deno.test(`each of 1,000 clients receives its frames once when they are flushed ${isImmediate ? "at once" : "in slices"}`, async () => {
+    await using scene = new Scene();
+    const sockets = Array.from({ length: 1000 }, () => new ManualSocket());
+    const queues = sockets.map((socket) => scene.createQueue(socket));
+    for (const queue of queues) scene.send("a", queue);
+    await scene.turns(1);
+    for (const queue of queues) scene.send("b", queue);
+    if (isImmediate) scene.scheduler.flush();
+    else await scene.turns(20);
+    assert.deepEqual(new Set(sockets.map(({ frames }) => frames.join())), new Set(["a,b"]));
+  });
+}

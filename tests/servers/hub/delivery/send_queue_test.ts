@@ -1,6 +1,7 @@
 /** The queue of one client: which frames it passes to the socket, and when. */
 import assert from "node:assert/strict";
-import { RawEvent } from "../../../../lib/core/event/event.ts";
+import { RawEvent, TEXT_MARK } from "../../../../lib/core/event/event.ts";
+import { RETAIN_HEADER } from "../../../../lib/core/event/headers.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { BatchCache, createFrame, createFrameList, FrameCache } from "../../../../lib/servers/hub/delivery/frames.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
@@ -204,4 +205,56 @@ Deno.test("the frames of an event have the requested fields, and count their byt
   for (const { text, bytes } of [...frames, new BatchCache().join(frames)]) {
     assert.equal(bytes, new TextEncoder().encode(text).length, text);
   }
+});
+
+Deno.test("a queue reports the time of its oldest unsent event, also behind a control message", () => {
+  const queue = createQueue(new ManualSocket());
+  for (const time of ["sent", undefined, "unsent", "later"]) queue.push(createFrame("a".repeat(40_000), time));
+  queue.flush();
+  assert.equal(queue.findUnsentTime(), "unsent");
+});
+
+Deno.test("a queue counts against the limit of all queues only while its client is slow", () => {
+  const [socket, unread] = [new ManualSocket(), new BacklogBudget(0)];
+  const queue = createQueue(socket, undefined, unread);
+  const pushTwo = () => queue.pushAll(createFrameList(["a", "b"].map((letter) => createFrame(letter.repeat(40_000)))));
+  pushTwo();
+  queue.flush();
+  pushTwo();
+  queue.flush();
+  assert.deepEqual([queue.bufferedBytes, unread.bytes], [120_300, 120_300]);
+  while (!queue.flush()) socket.release(40_000);
+  pushTwo();
+  assert.deepEqual([queue.bufferedBytes, unread.bytes], [0, 0]);
+  assert.deepEqual(socket.frames.map((text) => text[0]), ["a", "b", "a", "b"]);
+});
+
+Deno.test("clients that share a cache of batches each receive their own frames", () => {
+  const batches = new BatchCache();
+  const [a, b, c] = ["a", "b", "c"].map((text) => createFrame(text));
+  const shared = [a, b];
+  for (const frames of [shared, shared, [a, b], [a, b, c], [a, c, b], [a, c]]) {
+    const socket = new ManualSocket();
+    const queue = createQueue(socket, batches);
+    queue.pushAll(createFrameList(frames));
+    queue.flush();
+    assert.deepEqual(socket.frames, [frames.map(({ text }) => text).join("\n")]);
+  }
+});
+
+Deno.test("the notice of an expired event says that it was retained", () => {
+  const socket = new ManualSocket();
+  const queue = createQueue(socket);
+  const headers = { "ttl-ms": "1", [RETAIN_HEADER]: "true" };
+  const event = new RawEvent({ id: "1", time: "2020-01-01T00:00:00Z", topic: "n", payload: new Uint8Array(), headers });
+  queue.push(new FrameCache().event(event).frame("position", "p"));
+  queue.flush();
+  const { type, headers: received } = JSON.parse(socket.frames[0]);
+  assert.deepEqual([type, received], ["__expired", { [RETAIN_HEADER]: "true" }]);
+});
+
+Deno.test("a basic client receives the headers of a text that is marked without need", () => {
+  const parts = { id: "1", time: "2020-01-01T00:00:00Z", topic: "n", headers: { "content-type": TEXT_MARK } };
+  const encoded = new FrameCache().event(new RawEvent({ ...parts, payload: new TextEncoder().encode("plain") }));
+  assert.deepEqual(JSON.parse(encoded.frame("none").text).headers, parts.headers);
 });

@@ -299,3 +299,18 @@ Deno.test("an EventSource gets the retained events anew when it reconnects to a 
   const [, id] = /^id: (.*)$/m.exec(await read()) ?? [];
   assert.match(await read({ "last-event-id": id }), /events may have been missed[^]*"payload":"on"/);
 });
+
+Deno.test("a hub lists only the recent events that fit its memory, and that came late enough", () => {
+  const recent = new RecentEvents(250_000);
+  const event = new RawEvent({ id: "", time: "", topic: "n", payload: new Uint8Array(100_000) });
+  const list = (after: string, first = 0) => recent.listAfter(after, first)?.map(({ position }) => position);
+  recent.add(event, "forgotten");
+  recent.reset("p0");
+  for (const position of ["p1", "p2", "p3", "p4"]) recent.add(event, position);
+  assert.deepEqual([list("p1"), list("p2"), list("p4")], [undefined, ["p3", "p4"], []]);
+  const { count } = recent;
+  assert.deepEqual([list("p2", count - 1), list("p3", count - 1)], [undefined, ["p4"]]);
+  assert.deepEqual([list("p4", count), list("p4", count + 1)], [[], undefined]);
+  recent.add(event, "p4");
+  assert.deepEqual([list("p3"), list("p4")], [undefined, []]);
+});
