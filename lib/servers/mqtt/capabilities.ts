@@ -28,7 +28,9 @@ export async function probeCapabilities(bus: RawBus): Promise<Capabilities> {
   // Unless the bus can select events, the router reads all of them. The token of a hub must allow that.
   const { refusal } = await trySubscribe(bus, bus.capabilities.select ? PROBE_TOPIC : ">");
   if (refusal !== undefined) throw refusal;
-  const hasRetained = (await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" })).refusal === undefined;
+  const retainedProbe = await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" });
+  // A passing fault must not turn retained messages off until the server restarts.
+  const hasRetained = retainedProbe.refusal?.retryable ?? true;
   const canResume = (await trySubscribe(bus, PROBE_TOPIC, { resumable: true })).position !== undefined;
   // A server that is not ready reports no capabilities. Stored events show that it has headers.
   const isReported = await bus.ping().then(() => true, () => false);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { probeCapabilities } from "../../../lib/servers/mqtt/capabilities.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { storedTexts, takeTexts } from "../../support/reading.ts";
@@ -98,4 +99,13 @@ Deno.test("while the index cannot be opened, a live subscription waits, and any 
   await until("further attempts", () => failures > 6);
   full[Symbol.dispose]();
   assert.deepEqual(await first, [nameAt(1)]);
+});
+
+Deno.test("an MQTT server that starts while the directory cannot be listed still offers retained messages", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, [nameAt(0)]);
+  using _warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  using _full = replace("readDir", failWithTooManyFiles);
+  assert((await within(probeCapabilities(bus), "the probes")).hasRetained);
 });
