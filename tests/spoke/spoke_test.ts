@@ -352,7 +352,8 @@ Deno.test("a Spoke keeps a listener that was added again when the signal of its 
   spoke.removeEventListener("n", listener);
   spoke.addEventListener("n", listener);
   stop.abort();
-  spoke.addEventListener("none", undefined as never);
+  // @ts-expect-error -- only plain JavaScript can pass this
+  spoke.addEventListener("none", undefined);
   const peer = await hub.next();
   assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
   peer.events(1);
@@ -403,7 +404,8 @@ Deno.test("a Spoke reports no error to its listeners when it is closed", async (
 });
 
 Deno.test("a Spoke refuses an unknown option", () => {
-  assert.throws(() => new Spoke("ws://127.0.0.1:1/", { maxQueue: 1 } as never).close(), /maxQueue/);
+  // @ts-expect-error -- the option is misspelt
+  assert.throws(() => new Spoke("ws://127.0.0.1:1/", { maxQueue: 1 }).close(), /maxQueue/);
 });
 
 Deno.test("a Spoke on a port closes when its page is left for good", async () => {

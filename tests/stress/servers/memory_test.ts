@@ -45,9 +45,8 @@ for (const [memory, accepted] of [["100M", 1500], ["512M", 1500], ["4G", 5000]] 
     await using hub = await startHub(memory);
     using sockets = new DisposableStack();
     let count = 0;
-    for (let i = 0; i < 5000; i++) {
-      if (sockets.use(await RawWebSocket.connect(hub.port).catch(() => undefined))) count++;
-    }
+    // Stop at the first refusal. These clients answer no ping, so the hub frees their places after a while.
+    while (count < 5000 && sockets.use(await RawWebSocket.connect(hub.port).catch(() => undefined))) count++;
     assert.equal(count, accepted);
   });
 }

@@ -8,13 +8,13 @@ import { RefusedEventError } from "../../../../mod.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
+import { needsLinux } from "../../../support/linux.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { skipTime, steppedClock } from "../../../support/turns.ts";
 import { runSql } from "../../sqlite/database.ts";
 import { listNames, readPayloads } from "../bus_files.ts";
 
-const linuxOnly = { ignore: Deno.build.os !== "linux" };
 const time = "2026-05-03T03:09:37.000000009Z";
 const via = [generateIdentity()];
 const [copyId, nextId] = ["09", "10"].map((ns) => `2026-05-03T03:09:37,0000000${ns}+00:00_n`);
@@ -182,14 +182,20 @@ Deno.test("a copy fails when it has no descriptor to check the lock of another p
   assert(exists(`${directory.path}/tmp/${copyId}`));
 });
 
-Deno.test("a copy fails when it has no descriptor to compare its payload with the stored one", linuxOnly, async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("n", "1", { time });
-  using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
-  await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
-  assert.deepEqual(listNames(directory.path), [copyId]);
-});
+Deno.test(
+  needsLinux(
+    "its way to open files",
+    "a copy fails when it has no descriptor to compare its payload with the stored one",
+  ),
+  async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publish("n", "1", { time });
+    using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
+    await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
+    assert.deepEqual(listNames(directory.path), [copyId]);
+  },
+);
 
 Deno.test("a copy with a new key is published although an equal event is stored", async () => {
   using directory = temporaryDirectory();
@@ -278,18 +284,21 @@ Deno.test("a ping fails for an unusable work/ only if the process may publish", 
   await bus.ping();
 });
 
-Deno.test("a bus on a network file system refuses only the events that need the ledger", linuxOnly, async () => {
-  using directory = temporaryDirectory();
-  {
-    await using local = new DirectoryBus(directory.path);
-    await local.publish("n", "local", { key: "local" });
-  }
-  const { statSync } = Deno;
-  using _device = replaceMethod(Deno, "statSync", (path) => ({ ...statSync(path), dev: 1 }));
-  using _nfs = replaceMethod(fs, "statfsSync", () => Object({ type: 0x6969 }));
-  await using bus = new DirectoryBus(directory.path);
-  await assert.rejects(bus.publish("n", "keyed", { key: "k" }), { name: "RefusedEventError", code: "unsupported" });
-  await bus.publish("n", "plain");
-  await bus.ping();
-  assert.deepEqual(readPayloads(directory.path), ["local", "plain"]);
-});
+Deno.test(
+  needsLinux("statfs", "a bus on a network file system refuses only the events that need the ledger"),
+  async () => {
+    using directory = temporaryDirectory();
+    {
+      await using local = new DirectoryBus(directory.path);
+      await local.publish("n", "local", { key: "local" });
+    }
+    const { statSync } = Deno;
+    using _device = replaceMethod(Deno, "statSync", (path) => ({ ...statSync(path), dev: 1 }));
+    using _nfs = replaceMethod(fs, "statfsSync", () => Object({ type: 0x6969 }));
+    await using bus = new DirectoryBus(directory.path);
+    await assert.rejects(bus.publish("n", "keyed", { key: "k" }), { name: "RefusedEventError", code: "unsupported" });
+    await bus.publish("n", "plain");
+    await bus.ping();
+    assert.deepEqual(readPayloads(directory.path), ["local", "plain"]);
+  },
+);
