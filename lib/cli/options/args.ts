@@ -88,7 +88,7 @@ export function parseArgs<const Table extends OptionTable>(
     const found = Object.hasOwn(table, name) ? values : backendFlags;
     if (option.value === undefined) {
       if (inlineValue !== undefined) {
-        throw new UsageError(`${spelling} takes no value, but was given ${quote(inlineValue)}`);
+        throw new UsageError(`${spelling} takes no value, but was given ${JSON.stringify(inlineValue)}`);
       }
       found[name] = true;
       return;
@@ -208,7 +208,7 @@ export function parseChoice<Choice extends Choices>(words: Choice, text: string,
   const all = Object.keys(words);
   const suggestion = findClosestMatch(text, all);
   const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
-  throw new UsageError(`${label} must be ${formatList(all, "or")}, not ${quote(text)}${hint}`);
+  throw new UsageError(`${label} must be ${formatList(all, "or")}, not ${JSON.stringify(text)}${hint}`);
 }
 
 /**
@@ -230,12 +230,9 @@ export function formatList(words: readonly string[], last: "and" | "or"): string
  */
 export function checkOperands(operands: readonly string[], maxCount: number, hint?: string): void {
   if (operands.length <= maxCount) return;
-  throw new UsageError(`unexpected argument ${quote(operands[maxCount])}${hint === undefined ? "" : `: ${hint}`}`);
-}
-
-/** Returns a text in quotes, on one line. */
-function quote(text: string): string {
-  return JSON.stringify(text);
+  throw new UsageError(
+    `unexpected argument ${JSON.stringify(operands[maxCount])}${hint === undefined ? "" : `: ${hint}`}`,
+  );
 }
 
 /**

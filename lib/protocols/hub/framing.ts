@@ -4,6 +4,14 @@
  * @module
  */
 
+/** A message to send. Pass the same object to each socket, so that it is encoded once. */
+export interface SocketMessage {
+  /** The whole text of the message. */
+  readonly text: string;
+  /** The fragments to send instead of `text`, if it is long and the client accepts fragments. */
+  readonly fragments?: readonly string[];
+}
+
 /** Separates the messages of a batch, in both directions. A batch saves both sides a system call for each message. */
 export const BATCH_SEPARATOR = "\n";
 

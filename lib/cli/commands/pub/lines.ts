@@ -88,7 +88,7 @@ function reportLinesAtSignal(getPendingLines: () => readonly [first: number, las
 function describeOtherLines(failedLine: number, error: Error): string {
   const before = "the lines before it were published";
   if (toErrorCode(error) !== "unknown-outcome") return failedLine === 1 ? "nothing was published" : before;
-  return `${failedLine === 1 ? "" : `${before}, and `}the lines after it were already sent and may be stored`;
+  return `${failedLine === 1 ? "" : `${before}, and `}some of the lines after it may be stored, too`;
 }
 
 /** Returns the function that turns a line into an event. */

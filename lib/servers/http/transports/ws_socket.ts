@@ -11,6 +11,7 @@ import { Writable } from "node:stream";
 import type { NodeStream } from "../../../platform/network/node_stream.ts";
 import type { Ws, WsPackage } from "../../../platform/network/ws.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
+import type { SocketMessage } from "../../../protocols/hub/framing.ts";
 import { IDLE_TIMEOUT_MS, PING_TIMEOUT_REASON } from "./transport.ts";
 
 /** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
@@ -31,13 +32,6 @@ const CONTROL_HEADER_BYTES = 6;
 /** Whether a body or a message takes too long to arrive. A client may be as slow as a kilobyte a second. */
 export function isTransferTooSlow(elapsedMs: number, bytes: number): boolean {
   return elapsedMs > CLIENT_TIMEOUT_MS + bytes;
-}
-
-/** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
-export interface TextMessage {
-  readonly text: string;
-  /** The fragments to send instead of the whole text, if it is split. */
-  readonly fragments?: readonly string[];
 }
 
 /** Answers the handshakes of one server. */
@@ -154,7 +148,7 @@ export class WsSocket implements MemoryOwner {
    *
    * @param messages at least one; the caller must not change the list
    */
-  sendAll(messages: readonly TextMessage[]): void {
+  sendAll(messages: readonly SocketMessage[]): void {
     // `send` of the package encodes each frame anew for each socket, and takes three times as long.
     if (this.socket.readyState === this.socket.OPEN) this.stream.write(this.#frames.encode(messages));
   }
@@ -238,16 +232,16 @@ function endOnce<Stream extends Writable>(this: Stream, ...args: unknown[]): Str
 /** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
 class WebSocketFrameCache {
   readonly #sender: WsPackage["Sender"];
-  readonly #frames = new WeakMap<TextMessage, Buffer>();
+  readonly #frames = new WeakMap<SocketMessage, Buffer>();
   /** The last list of several messages, and its frames. */
-  #lastMessages: readonly TextMessage[] = [];
+  #lastMessages: readonly SocketMessage[] = [];
   #lastBatch = Buffer.alloc(0);
 
   constructor(sender: WsPackage["Sender"]) {
     this.#sender = sender;
   }
 
-  encode(messages: readonly TextMessage[]): Buffer {
+  encode(messages: readonly SocketMessage[]): Buffer {
     if (messages.length === 1) return this.#encodeFrame(messages[0]);
     const last = this.#lastMessages;
     if (
@@ -260,7 +254,7 @@ class WebSocketFrameCache {
     return this.#lastBatch;
   }
 
-  #encodeFrame(message: TextMessage): Buffer {
+  #encodeFrame(message: SocketMessage): Buffer {
     let frame = this.#frames.get(message);
     if (frame === undefined) {
       const texts = message.fragments ?? [message.text];
