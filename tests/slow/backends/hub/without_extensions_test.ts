@@ -210,7 +210,7 @@ Deno.test("a client turns to the extensions when a hub agrees late", async () =>
   const release = hub.hold();
   await using recorder = record(hub.url);
   for (const filter of ["n", "m.*"]) recorder.subscribe(filter);
-  await assert.rejects(recorder.waitUntilSubscribed(), /no wildcards/);
+  await assert.rejects(recorder.waitUntilSubscribed(), /does not support wildcards/);
   release();
   await until("the agreement", () => recorder.client.connection?.lacksExtensions === false);
   recorder.subscribe("m.*");
