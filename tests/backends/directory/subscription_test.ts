@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { formatName, parseNameTime } from "../../../lib/backends/store/event_name.ts";
 import { within } from "../../support/deadline.ts";
+import { measuredBy } from "../../support/garbage.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
@@ -92,4 +93,19 @@ Deno.test("a subscription to the latest or the retained events refuses an end ti
   for (const from of ["latest", "retained"] as const) {
     assert.throws(() => bus.subscribe(">", { from, until: { before: "2026-05-08T12:00Z" } }), { code: "invalid" });
   }
+});
+
+Deno.test("a bus keeps only some MiB of the events that it has published to its own subscriber", async () => {
+  using directory = temporaryDirectory();
+  const mebibytes = await measuredBy(`
+    await using bus = new DirectoryBus(${JSON.stringify(directory.path)}, { sync: false });
+    await using events = bus.subscribe("n");
+    await events.ready;
+    const before = await heldBytes();
+    for (let n = 0; n < 32; n++) {
+      await bus.publish("n", new Uint8Array(2 ** 20));
+      await events.next();
+    }
+    console.log(Math.max(0, Math.round((await heldBytes() - before) / 2 ** 20)));`);
+  assert(mebibytes < 16, `${mebibytes} MiB`);
 });

@@ -174,3 +174,15 @@ Deno.test("events with the same headers each get a file when hard links fail", a
   const published = await Promise.all(["1", "2"].map((text) => bus.publish("n", text, { headers: { a: "1" } })));
   for (const { id } of published) assert.equal(Deno.readTextFileSync(`${directory.path}/headers/${id}`), '{"a":"1"}');
 });
+
+Deno.test("a publisher fails when its file is removed, although another event has taken its name", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { renameSync } = Deno;
+  using _ = replaceMethod(Deno, "renameSync", (from, to) => {
+    Deno.removeSync(from);
+    Deno.writeTextFileSync(to, "theirs");
+    renameSync(from, to);
+  });
+  await assert.rejects(bus.publish("n", "mine"), /cannot publish/);
+});

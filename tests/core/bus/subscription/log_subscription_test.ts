@@ -289,6 +289,19 @@ for (const [second, topics] of [["b", ["a", "b"]], [undefined, undefined]] as co
   });
 }
 
+Deno.test("a subscription's position stays before removed events until it has reported their gap", async () => {
+  using log = new ScriptedLog();
+  const results: ("gone" | "later")[] = ["gone", "later"];
+  log.load = () => results.shift() ?? "none";
+  const events = await log.follow();
+  log.storeReferences("n", "n");
+  log.report();
+  const next = events.next();
+  assert.deepEqual([results, events.position], [[], "0"]);
+  await assert.rejects(within(next, "the gap"), { name: "GapError", until: toKey(1) });
+  assert.equal(events.position, "2");
+});
+
 Deno.test("a live subscription fails when its tail fails, at the position before its unread events", async () => {
   using log = new ScriptedLog();
   const events = await log.follow();

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { MAX_COMPARED_FILTERS, SharedReaders } from "../../../../lib/core/filter/subscription_index.ts";
+import { measuredBy } from "../../../support/garbage.ts";
 
 Deno.test("an event reaches the readers whose filters match, each once", () => {
   const readers = new SharedReaders<string>(["a.>"]);
@@ -45,4 +46,20 @@ Deno.test("readers can be removed while they are notified", () => {
     readers.delete(name, ["a"]);
   }
   assert.deepEqual(notified, ["one", "two", "three"]);
+});
+
+Deno.test("the filters of removed readers take no memory", async () => {
+  const module = JSON.stringify(import.meta.resolve("../../../../lib/core/filter/subscription_index.ts"));
+  const bytesPerFilter = await measuredBy(`
+    const readers = new (await import(${module})).SharedReaders();
+    const before = await heldBytes();
+    for (let n = 0; n < 20_000; n++) {
+      for (const filters of [["room." + n], ["room." + n + ".*"]]) {
+        readers.add("reader", filters);
+        readers.delete("reader", filters);
+      }
+    }
+    const bytes = Math.max(0, await heldBytes() - before);
+    console.log(readers.isEmpty && Math.round(bytes / 20_000));`);
+  assert(bytesPerFilter < 30, `${bytesPerFilter} bytes`);
 });

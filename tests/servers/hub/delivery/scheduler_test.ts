@@ -141,6 +141,22 @@ Deno.test("the latency of a slow client's event is sampled once, when its socket
   assert.deepEqual(scene.sampled, ["t2", "t3", "t4"]);
 });
 
+Deno.test("a client whose queue has emptied does not stall, although its socket has sent nothing since", async () => {
+  await using scene = new Scene();
+  const socket = new ManualSocket();
+  const queue = scene.createQueue(socket);
+  for (let i = 0; i < 2; i++) scene.send("a".repeat(60_000), queue);
+  await scene.turns(1);
+  queue.close();
+  now += 5001;
+  // The next poll, which this client needs, also looks at the first one.
+  for (let i = 0; i < 2; i++) scene.send("b".repeat(60_000));
+  await scene.turns(1);
+  scene.socket.release(60_000);
+  await scene.socket.handed(2);
+  assert.deepEqual(scene.stalled, []);
+});
+
 Deno.test("a closed scheduler flushes nothing", async () => {
   await using scene = new Scene();
   scene.gather("a");
