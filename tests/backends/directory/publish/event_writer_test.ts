@@ -152,9 +152,13 @@ for (
     using directory = temporaryDirectory();
     make(directory.path, []);
     await using bus = new DirectoryBus(directory.path);
-    using _ = refuseOpening(code, (path) => refused.test(path));
-    await assert.rejects(bus.publish("n", "", { headers: { a: "1" } }), reason);
-    assert.deepEqual(listNames(directory.path), []);
+    {
+      using _ = refuseOpening(code, (path) => refused.test(path));
+      await assert.rejects(bus.publish("n", "failed", { headers: { a: "1" } }), reason);
+    }
+    // The next event also waits until the failed batch has closed its files.
+    await bus.publish("n", "next");
+    assert.deepEqual(readPayloads(directory.path), ["next"]);
   });
 }
 
