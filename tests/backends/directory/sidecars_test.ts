@@ -8,6 +8,7 @@ import {
   type RawSubscribeOptions,
 } from "../../../lib/backends/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
+import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
@@ -173,9 +174,34 @@ Deno.test("headers that arrive after the wait count for expiry and retention", a
   assert.equal((await pruneDirectory(path, {})).events, 1);
 });
 
+Deno.test("a job without its headers is retried, and its worker warns", async () => {
+  await using scene = await prepareCopy({ bell: { headers } });
+  using _ = skipWait();
+  using log = captureConsole("error");
+  scene.copy("events");
+  await using jobs = await awaitReady(scene.bus.work("g", ">", { retries: Infinity, backoffMs: [10, 10] }));
+  const taking = takeJob(jobs);
+  await until("the warning", () => log.messages.length > 0);
+  assert.match(log.messages[0], /cannot run attempt 1 of a job of the group g: .*_bell.*in headers\/ is missing/);
+  scene.copy("headers");
+  const job = await taking;
+  assert.deepEqual([job.headers, job.attempt > 1], [headers, true]);
+});
+
+Deno.test("a job whose event is too large is dead at once, and its worker warns", async () => {
+  await using scene = await prepareCopy({});
+  using log = captureConsole("error");
+  Deno.writeFileSync(`${scene.path}/events/${nameAt(0)}`, new Uint8Array(11 * 1024 * 1024));
+  await using jobs = await awaitReady(scene.bus.work("g", ">", { retries: Infinity }));
+  jobs.next();
+  await until("the dead job", async () => (await scene.bus.groups.job("g", nameAt(0)))?.state === "dead");
+  assert.match(log.messages.join(), /cannot run attempt 1 .* its payload has/);
+});
+
 Deno.test("a job fails without its headers, and its retry ends as expired once they say so", async () => {
   await using scene = await prepareCopy({ old: EXPIRED, bell: { headers } });
   using _ = skipWait();
+  using _log = captureConsole("error");
   const { bus } = scene;
   scene.copy("events");
   await using jobs = await awaitReady(bus.work("g", ">", { retries: 0 }));
