@@ -171,3 +171,12 @@ Deno.test("a full token needs the word all, and no other permission", async () =
   assert.deepEqual([code, stdout, [...Deno.readDirSync(directory.path)]], [2, "", []]);
   assert.match(stderr, /--all for a full token/);
 });
+
+Deno.test("addConnection refuses options without access", async () => {
+  await using bus = new MemoryBus();
+  for (const options of [{}, { renewToken: () => Promise.resolve(undefined) }, { address: "192.0.2.7" }]) {
+    const add = (hub: Hub, port: MessagePort) =>
+      assert.throws(() => hub.addConnection(port, Object(options)), /the option access is missing/);
+    await assert.rejects(publishAfter(bus, add), /login cannot be checked/);
+  }
+});
