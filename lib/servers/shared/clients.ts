@@ -163,6 +163,11 @@ export class ClientRecord {
     return this.#number ??= ++this.traffic.lastClientNumber;
   }
 
+  /** When the client was first listed: ISO 8601, UTC. */
+  get since(): string {
+    return this.#since;
+  }
+
   get isConnected(): boolean {
     return this.#reader !== undefined;
   }
