@@ -67,6 +67,7 @@ export function serveNtfy(served: BusHandle, options: ServeOptions = {}): Served
   return {
     url,
     changeTokens: (tokens) => server.changeTokens(tokens),
+    recheck: (name) => server.recheck(name),
     changeCertificate: (certificate) => changeCertificate(http, certificate),
     close,
     [Symbol.asyncDispose]: close,

@@ -108,7 +108,7 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
         if (!wasInTime) continue;
 
         assert.equal(stream.status, 200);
-        assert.equal((await socket?.ending())?.code, 4401);
+        assert.equal((await socket?.ending())?.code, 1013);
         await spoke.publish("cart:ann", "after");
         for (const expected of ["before", "after"]) assert.equal((await cart.next()).value?.detail, expected);
         return;
@@ -134,7 +134,7 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
     await assert.rejects(room.next(), { code: "forbidden" });
 
     using socket = await openSocket(token);
-    await runInService('logOut(hub, "2")');
+    await runInService('logOut(hub, "ann", "2")');
     assert.equal((await socket.ending())?.code, 4401);
     assert.deepEqual(await fetchStatuses("cart:ann", token), [401, 401]);
   });

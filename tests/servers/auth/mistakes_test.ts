@@ -100,7 +100,7 @@ for (const serve of [serveHub, serveMqtt, serveNtfy]) {
     ATTEMPTS[`${option} of ${serve.name}`] = async (value, bus) =>
       (await serve(bus, { ...quiet, [option]: value })).close();
   }
-  for (const method of ["changeTokens", "changeCertificate"] as const) {
+  for (const method of ["changeTokens", "recheck", "changeCertificate"] as const) {
     ATTEMPTS[`${method} of ${serve.name}`] = async (value, bus) => {
       await using served = await serve(bus, { ...quiet, tokens });
       await served[method](value);
@@ -121,6 +121,7 @@ for (const serve of [serveHub, serveMqtt, serveNtfy]) {
     await using bus = new MemoryBus();
     await using served = await serve(bus, quiet);
     await assert.rejects(served.changeTokens(tokens), { code: "unsupported" });
+    await assert.rejects(served.recheck("ann"), { code: "unsupported" });
   });
 }
 

@@ -12,6 +12,7 @@ import { isAnswer, type JobLease, type LeaseAction, type RawJob } from "../../..
 import type { WorkRequest } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { realTime } from "../../../platform/time/clock.ts";
@@ -137,8 +138,9 @@ export class HttpJobs {
     leaseMs: number,
     { bus, visitor }: RequestContext,
   ): void {
-    const { stop } = visitor.watch(async () => {
-      if (visitor.mayUseLease(group, lease)) return;
+    const { stop } = visitor.watch(async (change) => {
+      // After an expiry, the client may log in again. If it cannot, the lease ends by itself.
+      if (change instanceof BusError ? change.retryable : visitor.mayUseLease(group, lease)) return;
       end();
       const release = { type: "release", delayMs: options.graceMs, reason: "the worker lost its permission" } as const;
       await bus.groups?.settle(group, lease, release).catch((error) => this.#logFailure(group, error));

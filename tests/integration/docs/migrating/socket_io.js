@@ -86,7 +86,7 @@ test("a logout ends the connection, and the hub reports both ends", async (t) =>
   const { token, spoke, socket, served } = await logIn(t, "cy", [], false);
   await Promise.all([once(socket, "disconnect"), served.disconnect()]);
   const news = await subscribe(spoke, "news");
-  await logOut(token);
+  await logOut("cy", token);
   await bus.publish("news", 1);
   await assert.rejects(news.next(), { code: "forbidden" });
   const lines = log.mock.calls.map((call) => call.arguments[0]).filter((line) => line.startsWith("cy"));

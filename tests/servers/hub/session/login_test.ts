@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { Access, type AddConnectionOptions, Hub } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { until } from "../../../support/deadline.ts";
+import { until, within } from "../../../support/deadline.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
 const RIGHTS = { name: "ann", publish: ["chat"], subscribe: ["chat"] };
@@ -119,13 +119,18 @@ Deno.test("the hub publishes the event of a client that has left during its logi
   assert.equal(host.hub.connections.length, 0, "a closed socket stays in the hub");
 });
 
-Deno.test("the hub closes a connection when its Access expires", async () => {
+Deno.test("a Spoke whose Access expires logs in again, and stops once that login is refused", async () => {
   await using host = startHost("ollie.v1");
   await using spoke = new Spoke(host.url);
-  const expires = Date.now() + 200;
-  host.hub.addConnection(await host.accept(), { access: new Access({ ...RIGHTS, expires }) });
+  let expires = 0;
+  for (let session = 0; session < 2; session++) {
+    const socket = await within(host.accept(), "a login");
+    assert(Date.now() >= expires);
+    expires = Date.now() + 200;
+    host.hub.addConnection(socket, { access: new Access({ ...RIGHTS, expires }) });
+  }
+  host.hub.addConnection(await within(host.accept(), "a login"), { access: undefined });
   await assert.rejects(spoke.subscribe("chat").next(), { code: "forbidden" });
-  assert(Date.now() >= expires);
 });
 
 Deno.test("the hub applies the result of renewToken, unless it is a refusal", async () => {

@@ -1,8 +1,9 @@
 /** A login that never ends holds neither a connection nor unlimited memory. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
-import { Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { Access, Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { until } from "../../../support/deadline.ts";
 
 for (
   const [megabytes, reason] of [[0, /^1013 the login cannot be checked/], [
@@ -29,4 +30,21 @@ Deno.test("changeTokens disconnects a client whose check never ends", async () =
   using client = await RawWebSocket.connect(Number(new URL(hub.url).port), { headers: { authorization: "Bearer a" } });
   await hub.changeTokens({ authenticate: () => new Promise(() => {}) });
   assert.equal((await client.ending())?.code, 1013);
+});
+
+Deno.test("the time of a check begins when the check does", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const bus = cleanup.use(new MemoryBus());
+  const accept = (name: string) => Promise.resolve(Access.full({ name }));
+  const hub = cleanup.use(await serveHub(bus, { port: 0, tokens: { authenticate: accept }, log() {} }));
+  for (const token of [...Array(64).fill("stuck"), "ann"]) {
+    const headers = { authorization: `Bearer ${token}` };
+    await cleanup.use(await RawWebSocket.connect(Number(new URL(hub.url).port), { headers })).settled();
+  }
+  // The database answers about Ann only once the first checks have timed out.
+  const othersClosed = until("the timeouts", () => hub.hub.connections.length <= 64);
+  await hub.changeTokens({
+    authenticate: (name) => name === "stuck" ? new Promise(() => {}) : othersClosed.then(() => accept(name)),
+  });
+  assert.deepEqual(hub.hub.connections.map(({ name }) => name), ["ann"]);
 });

@@ -195,7 +195,7 @@ Deno.test("a client with a token function", async (t) => {
         return closes.length > 0 || errors.length > errorCount;
       });
     }
-    assert.equal(closes[0].code, 4401);
+    assert.equal(closes[0].code, 1013);
     await until("the refusal", () => errors.some(({ reason }) => reason.includes("(401): it has expired;")));
     return { spoke, events, login, [Symbol.asyncDispose]: () => spoke.close() };
   }
