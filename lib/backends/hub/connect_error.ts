@@ -129,7 +129,7 @@ export function explainUpgradeStatus(status: number, token: string | undefined):
   if ((status === 431 || status === 400) && (token?.length ?? 0) > 8000) {
     return `the token is too long; issue a shorter one (${status})`;
   }
-  if (status === 503) return "the hub accepts no more connections; retry later (503)";
+  if (status === 503) return "the hub has too many connections, or cannot check tokens now; retry later (503)";
   if (status === 502 || status === 504) return `the proxy there gets no answer from the hub; start the hub (${status})`;
   if (status >= 300 && status < 400) {
     return `the server there redirects to another address (status ${status}); check that the hub's path ends with a /`;

@@ -7,6 +7,7 @@
 import { toAbsolutePath } from "../../platform/files/paths.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
+import { errorMessage, isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { JwtOptions } from "../../servers/auth/jwt_tokens.ts";
 import { UsageError } from "../errors.ts";
 import { readOptionFile } from "../options/file.ts";
@@ -17,16 +18,25 @@ import { exitProcess, onSignal, toSignalStatus } from "../signals.ts";
 export type FileFlags = { readonly [Name in FileFlag]?: string };
 type FileFlag = "cert" | "key" | "tokens" | "jwks" | "jwt-secret-file" | "jwt-audience" | "jwt-issuer" | "jwt-claim";
 
+/** A file that an option names. */
+export interface OptionFile {
+  readonly file: string;
+  /** The text in the file; empty if it cannot be read any more. */
+  readonly text: string;
+  /** Why the file cannot be read any more. */
+  readonly failure?: string;
+}
+
 /** The contents of a server's certificate, token and key files. */
 export interface ServerFiles {
   /** A certificate chain and its private key, PEM, to speak TLS. */
   readonly tls: Certificate | undefined;
-  /** The file of --tokens and the text in it. */
-  readonly tokens: { readonly file: string; readonly text: string } | undefined;
-  /** The file or the URL of --jwks. Only a file has a text. */
-  readonly jwks: { readonly file: string; readonly text: string | undefined } | undefined;
-  /** The file of --jwt-secret-file and the text in it. */
-  readonly jwtSecret: { readonly file: string; readonly text: string } | undefined;
+  /** The file of --tokens. */
+  readonly tokens: OptionFile | undefined;
+  /** The file or the URL of --jwks. */
+  readonly jwks: OptionFile | string | undefined;
+  /** The file of --jwt-secret-file. */
+  readonly jwtSecret: OptionFile | undefined;
   /** The claims that a JSON Web Token needs. */
   readonly jwtClaims: Pick<JwtOptions, "audience" | "issuer" | "claim">;
 }
@@ -85,7 +95,7 @@ export class ServerFileReader {
   readonly #commandName: string;
   readonly #flags: FileFlags;
   /** The paths are absolute, since the sandboxed thread could move the process into its bus with `Deno.chdir`. */
-  readonly #files = new Map<FileFlag, { readonly path: string; text?: string }>();
+  readonly #files = new Map<FileFlag, { readonly path: string; text?: string; isPipe?: boolean }>();
 
   constructor(commandName: string, flags: FileFlags) {
     this.#commandName = commandName;
@@ -102,9 +112,10 @@ export class ServerFileReader {
   }
 
   /**
-   * Reads all files. A file that has become unreadable keeps its old contents, and does not hold up the others.
+   * Reads all files. A file that has become unreadable does not hold up the others. A certificate or its key then keeps
+   * its old contents. Tokens do not, since one of them may have been revoked.
    *
-   * @throws {CommandError} If a file cannot be read the first time.
+   * @throws {CommandError} If a file cannot be read the first time, or the process has too many open files.
    */
   async read(): Promise<ServerFiles> {
     const flags = this.#flags;
@@ -112,7 +123,7 @@ export class ServerFileReader {
     return {
       tls: cert && key && { cert: cert.text, key: key.text },
       tokens: await this.#readFile("tokens"),
-      jwks: flags.jwks === undefined ? undefined : { file: flags.jwks, text: (await this.#readFile("jwks"))?.text },
+      jwks: await this.#readFile("jwks") ?? flags.jwks,
       jwtSecret: await this.#readFile("jwt-secret-file"),
       jwtClaims: {
         audience: flags["jwt-audience"] ?? "",
@@ -122,13 +133,17 @@ export class ServerFileReader {
     };
   }
 
-  async #readFile(flag: FileFlag): Promise<{ file: string; text: string } | undefined> {
+  async #readFile(flag: FileFlag): Promise<OptionFile | undefined> {
     const [file, state] = [this.#flags[flag], this.#files.get(flag)];
     if (file === undefined || state === undefined) return undefined;
+    // A pipe, as from `<(COMMAND)`, would be empty the second time.
+    if (state.text !== undefined && state.isPipe) return { file, text: state.text };
     try {
       state.text = await readOptionFile(`--${flag}`, state.path, file);
+      state.isPipe ??= tryOrUndefined(() => !Deno.statSync(state.path).isFile);
     } catch (error) {
-      if (state.text === undefined) throw error;
+      if (state.text === undefined || isOutOfDescriptors(error)) throw error;
+      if (flag !== "cert" && flag !== "key") return { file, text: "", failure: errorMessage(error) };
       logReloadFailure(this.#commandName, error);
     }
     const fault = await findFault(flag, state.path, state.text);
@@ -195,7 +210,7 @@ const POLL_INTERVAL_MS = 1000;
  * Reads files again when one has changed, and at SIGHUP, until the result is disposed of.
  *
  * @param paths the files; they need not exist
- * @param reload reads the files again. If it throws, the error is logged, and the server keeps the old contents
+ * @param reload reads the files again. If it throws, the error is logged, and the next check calls it again
  */
 export function reloadOnChange(
   commandName: string,
@@ -208,7 +223,10 @@ export function reloadOnChange(
   let pendingReload = Promise.resolve();
   const queueReload = () => {
     loadedVersions = polledVersions = readFileVersions(paths);
-    pendingReload = pendingReload.then(reload).catch((error) => logReloadFailure(commandName, error));
+    pendingReload = pendingReload.then(reload).catch((error) => {
+      logReloadFailure(commandName, error);
+      loadedVersions = "unread";
+    });
   };
   const pollTimer = setInterval(() => {
     const currentVersions = readFileVersions(paths);

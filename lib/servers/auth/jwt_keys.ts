@@ -67,9 +67,10 @@ function createSecret(label: string, bytes: Uint8Array, declared?: string): Shar
 /**
  * Parses a JSON Web Key Set. Skips keys for encryption, which some providers list beside the others.
  *
- * @throws {TokensError} If the text is not a key set, or has a key that cannot verify tokens.
+ * @param onBadKey receives the error of a key that cannot verify tokens, which is then left out
+ * @throws {TokensError} If the text is not a key set, or has such a key and there is no `onBadKey`.
  */
-export async function parseKeySet(text: string): Promise<KeySet> {
+export async function parseKeySet(text: string, onBadKey?: (message: string) => void): Promise<KeySet> {
   // The message of a syntax error would quote the text, which may be a secret.
   const set = tryOrUndefined((): JSONWebKeySet => JSON.parse(text));
   if (set === undefined || tryOrUndefined(() => createLocalJWKSet(set)) === undefined) {
@@ -85,13 +86,18 @@ export async function parseKeySet(text: string): Promise<KeySet> {
   for (const [index, key] of set.keys.entries()) {
     const label = `the key ${JSON.stringify(key.kid ?? index + 1)}`;
     if (key.use === "enc") continue;
-    if (key.kty === "oct") {
-      const bytes = tryOrUndefined(() => base64url.decode(key.k ?? ""));
-      if (bytes === undefined) throw new TokensError(`cannot use ${label}: its "k" is not base64url`);
-      secrets.push(createSecret(label, bytes, key.alg));
-    } else {
-      await checkPublicKey(label, key);
-      publicKeys.push(key);
+    try {
+      if (key.kty === "oct") {
+        const bytes = tryOrUndefined(() => base64url.decode(key.k ?? ""));
+        if (bytes === undefined) throw new TokensError(`cannot use ${label}: its "k" is not base64url`);
+        secrets.push(createSecret(label, bytes, key.alg));
+      } else {
+        await checkPublicKey(label, key);
+        publicKeys.push(key);
+      }
+    } catch (error) {
+      if (!(error instanceof TokensError) || onBadKey === undefined) throw error;
+      onBadKey(error.message);
     }
   }
   return { publicKeys, secrets };

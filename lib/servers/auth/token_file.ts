@@ -8,7 +8,7 @@ import { openLocked, readLocked, writeLocked } from "../../platform/files/locked
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
-import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
+import { hashToken, parseTokenFile, parseTokenLine, splitTokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
 const TOKEN_BYTES = 24;
@@ -16,23 +16,11 @@ const TOKEN_BYTES = 24;
 /** The first line of a new file. A hub refuses an empty file, since a program may have failed to write it. */
 const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and revokes them.\n";
 
-/**
- * The permissions that a changed file keeps. The hub may run as another user. If it could not read the new file, it
- * would keep accepting revoked tokens.
- */
+/** The permissions that a changed file keeps. The hub may run as another user, and must be able to read it. */
 const PRESERVED_MODE_BITS = 0o664;
 
 /** The permission of all users to read a file. */
 const OTHERS_READ = 0o004;
-
-/**
- * Lists the tokens in a file.
- *
- * @throws {TokensError} If a line has an error.
- */
-export function listTokens(text: string): TokenLine[] {
-  return parseTokenLines(text.split("\n")).filter((token) => token !== undefined);
-}
 
 /**
  * Creates a token, and adds its hash to a file. A new file has mode 600.
@@ -52,7 +40,9 @@ export async function addToken(path: string, name: string, words: readonly strin
   const line = [`sha256:${hashToken(token)}`, name, ...words].join(" ");
   const hasSecret = parseTokenLine(line)?.access.mustSign;
   await rewriteTokenFile(path, (text = HEADER, info) => {
-    listTokens(text);
+    // Do not append to a file that is not a token file.
+    const [fault] = parseTokenFile(text).faults;
+    if (fault !== undefined) throw new TokensError(`cannot add a token beside an error in ${fault.message}`);
     if (hasSecret && info !== undefined && hasModeBit(info, OTHERS_READ)) {
       throw new TokensError(`cannot add a secret: all users can read the file; run chmod o-r ${path}`);
     }
@@ -62,27 +52,24 @@ export async function addToken(path: string, name: string, words: readonly strin
 }
 
 /**
- * Removes tokens from a file.
+ * Removes tokens from a file, also from lines with an error, since a correction would bring them back.
  *
  * @param nameOrId the name of a client, all of whose tokens are removed, or the id of a token
- * @throws {TokensError} If the file has an error.
+ * @returns whether the file had such a token
  * @throws {Deno.errors.NotFound} If there is no file.
  */
-export async function revokeTokens(path: string, nameOrId: string): Promise<readonly TokenLine[]> {
-  const revoked: TokenLine[] = [];
+export async function revokeTokens(path: string, nameOrId: string): Promise<boolean> {
+  const revokedHashes = new Set<string | undefined>();
   await rewriteTokenFile(path, (text) => {
     if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
     const lines = text.split("\n");
-    const tokens = parseTokenLines(lines);
-    const hasName = tokens.some((token) => token?.access.name === nameOrId);
-    return lines.filter((_, index) => {
-      const token = tokens[index];
-      if (token === undefined || (hasName ? token.access.name : token.id) !== nameOrId) return true;
-      revoked.push(token);
-      return false;
-    }).join("\n");
+    const tokens = lines.map(splitTokenLine);
+    const field = tokens.some((token) => token?.name === nameOrId) ? "name" : "id";
+    for (const token of tokens) if (token?.[field] === nameOrId) revokedHashes.add(token.hash);
+    // A second line with the same token would take effect in place of the first.
+    return lines.filter((_, index) => !revokedHashes.has(tokens[index]?.hash)).join("\n");
   });
-  return revoked;
+  return revokedHashes.size > 0;
 }
 
 async function rewriteTokenFile(path: string, change: (text?: string, info?: FileInfo) => string): Promise<void> {

@@ -1,6 +1,7 @@
 /** `reloadOnChange`: when files are read again, and in which order. */
 import assert from "node:assert/strict";
 import { reloadOnChange } from "../../../lib/cli/server/server_files.ts";
+import { captureConsole } from "../../support/console.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -51,4 +52,13 @@ Deno.test("a file that changes twice in a second is read again", async () => {
   // The clock of the file system advances by some milliseconds at a time.
   do Deno.writeTextFileSync(file, "b bob\n"); while (getTime() === first);
   await within(read.promise, "the reload");
+});
+
+Deno.test("a reload that has failed is repeated without a further change", async () => {
+  using _log = captureConsole("error");
+  const repeated = Promise.withResolvers<void>();
+  let calls = 0;
+  using _ = reloadOnChange("test", [], () => ++calls === 1 ? assert.fail("too many open files") : repeated.resolve());
+  Deno.kill(Deno.pid, "SIGHUP");
+  await within(repeated.promise, "the second reload");
 });

@@ -66,7 +66,11 @@ const ATTEMPTS: Record<string, Attempt> = {
   "name of Access": (name) => new Access({ name }),
   "expires of Access": (expires) => new Access({ expires }),
   "secrets of Access": (secrets) => new Access({ secrets }),
-  "a room of Access": (id) => new Access({ subscribe: [{ type: "chat", id }] }),
+  "a room of Access": (id, bus) => {
+    const rooms = [{ type: "secret", id }];
+    const access = new Access({ publish: rooms, subscribe: rooms });
+    return publishAfter(bus, (hub, port) => hub.addConnection(port, { access }));
+  },
   "a filter of Access": (filter) => new Access({ filters: { subscribe: [filter] } }),
   "name of Access.full": (name) => Access.full({ name }),
   "expires of Access.full": (expires) => Access.full({ expires }),

@@ -23,6 +23,8 @@ interface HubAccess {
   readonly time: string;
   /** Why the hub is not ready. */
   readonly outage: string | undefined;
+  /** The lines and files of tokens or keys that have an error. */
+  readonly tokenFaults: readonly unknown[];
 }
 
 /** Checks any server. */
@@ -53,8 +55,16 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
   const { status, code, text } = response;
   const reached = ok("server", `${parsed.url} answers${proxySuffix}`);
   if (status === 401 && code !== undefined) {
-    return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
+    return [
+      reached,
+      problem(
+        "token",
+        text.trimEnd(),
+        "write the token as in ws://:TOKEN@HOST, or check its line with ollie token list FILE",
+      ),
+    ];
   }
+  if (status === 503 && code !== undefined) return [reached, errorToFinding("token", text.trimEnd(), "retry later")];
   const access = status === 200 ? parseAccess(text) : undefined;
   if (access === undefined) {
     return [problem("server", `${parsed.url} is not a hub: ${status} ${text.split("\n")[0]}`, "correct the address")];
@@ -62,6 +72,9 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
   return [
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
+    ...access.tokenFaults.map((fault) =>
+      problem("tokens", `${fault} has an error`, "read the reason in the hub's log, and correct it before a restart")
+    ),
     ...access.outage !== undefined
       ? [errorToFinding("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")]
       // Some proxies pass HTTP, but no WebSocket.
@@ -82,7 +95,8 @@ function parseAccess(text: string): HubAccess | undefined {
   const fields: Readonly<Record<string, unknown>> = { ...access };
   const getString = (name: string) => typeof fields[name] === "string" ? fields[name] : undefined;
   const [name, version, time, outage] = ["name", "version", "time", "outage"].map(getString);
-  return version === undefined || time === undefined ? undefined : { name, version, time, outage };
+  const tokenFaults = Array.isArray(fields.tokenFaults) ? fields.tokenFaults : [];
+  return version === undefined || time === undefined ? undefined : { name, version, time, outage, tokenFaults };
 }
 
 /** Pings a bus, and asks for its identity and its groups. */
