@@ -7,6 +7,9 @@ import { realTime } from "../time/clock.ts";
 
 const MINUTE_MS = 60_000;
 
+/** Maximum number of messages in a minute. A kind may name a client, and clients choose their names. */
+const MAX_MESSAGES = 100;
+
 /**
  * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
  *
@@ -16,7 +19,8 @@ export function throttleLog(log: (message: string) => void): (kind: string, mess
   const lastLoggedAt = new Map<string, number>();
   return (kind, message) => {
     const now = realTime.now();
-    if (now - (lastLoggedAt.get(kind) ?? -Infinity) < MINUTE_MS) return;
+    for (const [earlier, loggedAt] of lastLoggedAt) if (now - loggedAt >= MINUTE_MS) lastLoggedAt.delete(earlier);
+    if (lastLoggedAt.has(kind) || lastLoggedAt.size === MAX_MESSAGES) return;
     lastLoggedAt.set(kind, now);
     log(message);
   };

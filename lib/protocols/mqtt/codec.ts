@@ -13,7 +13,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import type * as Mqtt from "npm:mqtt-packet@10.0.0";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
+import { errorMessage, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { importWithVariables } from "../../platform/runtime/node.ts";
 import { MqttError, Reason } from "./reason.ts";
 
@@ -215,6 +215,22 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
   return packet;
 }
 
+/**
+ * Parses the start of a PUBLISH as a message without a payload.
+ *
+ * @param firstByte the type and the flags of the packet
+ * @param head the first bytes after the fixed header
+ * @returns `undefined` if they are malformed, or end before the payload
+ */
+export function parsePublishHead(
+  firstByte: number,
+  head: Uint8Array,
+  dialect: Dialect,
+): Mqtt.IPublishPacket | undefined {
+  const packet = tryOrUndefined(() => parsePacket(prependFixedHeader(firstByte, head.length, head), dialect, 0));
+  return packet?.cmd === "publish" ? { ...packet, payload: "" } : undefined;
+}
+
 function createUnsupportedVersionError(): MqttError {
   return new MqttError(Reason.unsupportedProtocolVersion, "this server speaks only MQTT 3.1.1 and 5");
 }
@@ -236,9 +252,13 @@ export function encodePublishHead(
 ): Uint8Array {
   const empty = encodePacket({ ...packet, payload: "" }, dialect);
   const { headerBytes = 0, remainingLength = 0 } = parsePacketSize(empty) ?? {};
-  const header = [empty[0]];
-  for (let length = remainingLength + payloadBytes; length > 0; length >>= 7) {
+  return prependFixedHeader(empty[0], remainingLength + payloadBytes, empty.subarray(headerBytes));
+}
+
+function prependFixedHeader(firstByte: number, remainingLength: number, bytes: Uint8Array): Uint8Array {
+  const header = [firstByte];
+  for (let length = remainingLength; length > 0; length >>= 7) {
     header.push(length > 0x7f ? length & 0x7f | 0x80 : length);
   }
-  return concatBytes([Uint8Array.from(header), empty.subarray(headerBytes)]);
+  return concatBytes([Uint8Array.from(header), bytes]);
 }

@@ -38,6 +38,8 @@ export interface ClientHost {
    * client.
    */
   readonly warn: (kind: string, message: string) => void;
+  /** Receives a client and a kind of error, and a sentence about a message that was acknowledged but not stored. */
+  readonly logDroppedMessage: (kind: string, message: string) => void;
 }
 
 /** A client of the MQTT server. */

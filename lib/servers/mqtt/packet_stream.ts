@@ -18,9 +18,13 @@ import {
   type Mqtt,
   parsePacket,
   parsePacketSize,
+  parsePublishHead,
   PUBLISH,
 } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
+
+/** A PUBLISH of a client. With a `refusal`, it was too large, and its payload is missing. */
+export type IncomingPublish = Mqtt.IPublishPacket & { readonly refusal?: MqttError };
 
 /** Options of a {@linkcode PacketStream}. */
 export interface PacketStreamOptions {
@@ -62,6 +66,8 @@ export class PacketStream {
   writingSince = Infinity;
   /** When the wait for the next bytes began, on the same clock; `Infinity` while the server is busy with a packet. */
   readingSince = Infinity;
+  /** The progress through a PUBLISH that is too large: when it began, on the same clock, and the bytes so far. */
+  skipping: { readonly since: number; bytes: number } | undefined;
   readonly #stream: ByteStream;
   readonly #input: ReadBuffer;
   readonly #options: PacketStreamOptions;
@@ -114,7 +120,7 @@ export class PacketStream {
    * @returns `undefined` if the client has disconnected
    * @throws {MqttError} If the packet breaks a rule or a limit.
    */
-  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
+  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | IncomingPublish | undefined> {
     const { maxSubscriptions } = this.#options;
     let received = 0;
     try {
@@ -124,10 +130,12 @@ export class PacketStream {
         if (size !== undefined) {
           const { headerBytes, remainingLength } = size;
           if (remainingLength > maxBytes) {
-            throw new MqttError(
+            const refusal = new MqttError(
               Reason.packetTooLarge,
               `a packet has ${remainingLength} bytes, and this server accepts ${maxBytes}`,
             );
+            if (bytes[0] >> 4 !== PUBLISH) throw refusal;
+            return await this.#skipPublish(headerBytes, remainingLength, refusal);
           }
           if (bytes.length >= headerBytes + remainingLength) {
             this.readingSince = Infinity;
@@ -140,12 +148,41 @@ export class PacketStream {
           if (bytes.length > MAX_UNBUDGETED_BYTES) this.#reserveMemory(bytes.length - received);
           received = bytes.length;
         }
-        this.readingSince = realTime.now();
-        if (!await this.#input.fill()) return undefined;
+        if (!await this.#fill()) return undefined;
       }
     } finally {
+      this.skipping = undefined;
       this.memory.release(this.#memoryOwner);
     }
+  }
+
+  /**
+   * Discards a PUBLISH as it arrives, and returns its head, so that the server can answer it. A client of version 5
+   * knows the limit from its CONNACK, but Paho ignores that.
+   */
+  async #skipPublish(headerBytes: number, length: number, refusal: MqttError): Promise<IncomingPublish | undefined> {
+    const input = this.#input;
+    const [firstByte] = input.bytes;
+    input.consume(headerBytes);
+    const skipping = this.skipping = { since: realTime.now(), bytes: 0 };
+    const headBytes = Math.min(length, MAX_UNBUDGETED_BYTES);
+    while (input.size < headBytes) if (!await this.#fill()) return undefined;
+    const head = parsePublishHead(firstByte, input.bytes.subarray(0, headBytes), this.dialect);
+    if (head === undefined) throw refusal;
+    while (skipping.bytes + input.size < length) {
+      skipping.bytes += input.size;
+      input.consume(input.size);
+      if (isTurnOver()) await waitForTurn();
+      if (!await this.#fill()) return undefined;
+    }
+    input.consume(length - skipping.bytes);
+    this.readingSince = Infinity;
+    return { ...head, refusal };
+  }
+
+  #fill(): Promise<boolean> {
+    this.readingSince = realTime.now();
+    return this.#input.fill();
   }
 
   /**

@@ -6,9 +6,11 @@
 import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
-import { checkTopic } from "../../core/event/topic.ts";
+import { checkTopic, TopicError } from "../../core/event/topic.ts";
 import { Client, LARGE_MESSAGE_BYTES, runFor } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";
+import { toPrintable } from "../../platform/encoding/printable.ts";
+import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
@@ -18,6 +20,7 @@ import { LimitError } from "../auth/usage.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { ConnectedClient } from "./connected_client.ts";
+import type { IncomingPublish } from "./packet_stream.ts";
 import type { Will } from "./sessions.ts";
 
 /**
@@ -104,7 +107,7 @@ export class MqttPublisher {
   /**
    * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
    */
-  async receive(packet: Mqtt.IPublishPacket): Promise<void> {
+  async receive(packet: IncomingPublish): Promise<void> {
     const { session, packets, throttle, fail, host: { inbound } } = this.#client;
     const { messageId: id = 0, qos } = packet;
     const topic = this.#resolveTopicAlias(packet);
@@ -120,9 +123,15 @@ export class MqttPublisher {
     }
     let publishing = earlier;
     if (publishing === undefined) {
-      const event = this.#readEvent({ ...packet, topic });
+      const event = packet.refusal ?? this.#readEvent({ ...packet, topic });
       if (!(event instanceof Error) && !await throttle(event)) return;
       publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
+      if (packets.dialect.protocolVersion === 4) {
+        publishing = publishing.catch((error) => {
+          if (error !== event && !isLastingRefusal(error)) throw error;
+          this.#dropMessage(topic, error);
+        });
+      }
     }
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
     inbound.bytes += bytes;
@@ -150,6 +159,18 @@ export class MqttPublisher {
     } catch (error) {
       return toError(error);
     }
+  }
+
+  /**
+   * Drops a message of version 3.1.1 that no repeat could store, so that it is acknowledged, as in mosquitto. That
+   * version cannot report a refusal, and after a disconnect the client would send the same message first, for ever.
+   */
+  #dropMessage(topic: string, error: Error): void {
+    const { host, visitor, id } = this.#client;
+    visitor.record.recordDropped();
+    const client = `the client ${JSON.stringify(id)}${visitor.name === undefined ? "" : ` of ${visitor.name}`}`;
+    const line = `dropped a message on ${JSON.stringify(topic.slice(0, 200))} from ${client}: ${error.message}`;
+    host.logDroppedMessage(`${client} ${toRefusal(error)?.reason}`, toPrintable(line));
   }
 
   async #addToBatch(event: BatchEvent): Promise<Published> {
@@ -202,7 +223,7 @@ export class MqttPublisher {
     return name;
   }
 
-  async #acknowledge(messageId: number, qos: Mqtt.QoS, publishing: Promise<Published>): Promise<void> {
+  async #acknowledge(messageId: number, qos: Mqtt.QoS, publishing: Promise<unknown>): Promise<void> {
     const { session, packets } = this.#client;
     const cmd = qos === 1 ? "puback" : "pubrec";
     try {
@@ -210,15 +231,26 @@ export class MqttPublisher {
     } catch (error) {
       session.awaitingPubrel.delete(messageId);
       const refusal = toRefusal(error);
-      // Throwing closes the connection. Version 3.1.1 cannot report a refusal. If the bus has failed, the client must
-      // reconnect and send the message again.
+      // Throwing closes the connection. After a fault that may pass, the client must reconnect and send the message
+      // again. Only version 5 can report some of these faults instead.
       const canReportError = packets.dialect.protocolVersion === 5 && qos > 0;
       if (!canReportError || refusal === undefined || refusal.reason === Reason.serverUnavailable) throw error;
       const properties = this.#sendsReasonStrings ? { reasonString: refusal.message } : undefined;
-      return await packets.send({ cmd, messageId, reasonCode: refusal.reason, properties });
+      // An acknowledgement cannot have the reason "packet too large".
+      const reasonCode = refusal.reason === Reason.packetTooLarge ? Reason.implementationSpecificError : refusal.reason;
+      return await packets.send({ cmd, messageId, reasonCode, properties });
     }
     if (qos > 0) await packets.send({ cmd, messageId, reasonCode: Reason.success });
   }
+}
+
+/**
+ * Whether the bus has refused an event for its content. A late `forbidden` may pass: the client's token has expired
+ * meanwhile, or the server's own token for its bus lacks a permission.
+ */
+function isLastingRefusal(error: unknown): boolean {
+  return error instanceof TopicError ||
+    (error instanceof RefusedEventError && ["refused", "invalid"].includes(error.code));
 }
 
 /** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { Published } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
@@ -96,7 +95,7 @@ export class MqttSession {
    * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
    * send them again until it releases them.
    */
-  readonly awaitingPubrel = new Map<number, Promise<Published>>();
+  readonly awaitingPubrel = new Map<number, Promise<unknown>>();
   /**
    * The messages that the client has yet to acknowledge, by their identifiers, the oldest first. One of quality 2 is
    * `"released"` from its PUBREC to its PUBCOMP.

@@ -53,6 +53,8 @@ export interface ConnectionStatus {
   readonly published: number;
   /** Bytes of their payloads. */
   readonly publishedBytes: number;
+  /** Number of its messages that the server has dropped, since MQTT 3.1.1 cannot report a refusal. */
+  readonly dropped: number;
   /** The lag: the age of the oldest event that the client has yet to read, in milliseconds; 0 if there is none. */
   readonly behindMs: number;
   /** Bytes queued for the client, if its interface is `websocket`; otherwise 0. */
@@ -75,6 +77,8 @@ export class Traffic {
   /** Events that clients have published. */
   published = 0;
   publishedBytes = 0;
+  /** Refused messages of clients whose protocol cannot report a refusal. */
+  dropped = 0;
   /** Events sent, counted once for each client. */
   delivered = 0;
   deliveredBytes = 0;
@@ -152,6 +156,7 @@ export class ClientRecord {
   #isPublisher = false;
   #published = 0;
   #publishedBytes = 0;
+  #dropped = 0;
 
   constructor(traffic: Traffic, address?: string) {
     this.traffic = traffic;
@@ -203,7 +208,9 @@ export class ClientRecord {
       return this.traffic.addIdle(this.#pollKey, this);
     }
     this.#reader = undefined;
-    if (this.#isPublisher) this.#renewIdlePublisher().#addPublished(this.#published, this.#publishedBytes);
+    if (this.#isPublisher) {
+      this.#renewIdlePublisher().#addPublished(this.#published, this.#publishedBytes, this.#dropped);
+    }
   }
 
   /** Counts the events of a batch that the bus has taken. The client may have left meanwhile. */
@@ -216,8 +223,16 @@ export class ClientRecord {
     record.#addPublished(taken.length, bytes);
   }
 
-  #addPublished(events: number, bytes: number): void {
+  /** Counts a message that the server has dropped. The client may have left meanwhile. */
+  recordDropped(): void {
+    this.traffic.dropped++;
+    const record = this.isConnected ? this : this.#renewIdlePublisher();
+    record.#addPublished(0, 0, 1);
+  }
+
+  #addPublished(events: number, bytes: number, dropped = 0): void {
     this.#isPublisher = true;
+    this.#dropped += dropped;
     this.#published += events;
     this.#publishedBytes += bytes;
   }
@@ -270,6 +285,7 @@ export class ClientRecord {
       groups: this.#reader?.groups ?? [],
       published: this.#published,
       publishedBytes: this.#publishedBytes,
+      dropped: this.#dropped,
       behindMs: this.behindMs,
       queuedBytes: this.#reader?.queuedBytes ?? 0,
     };

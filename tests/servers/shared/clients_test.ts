@@ -211,6 +211,27 @@ Deno.test("a hub refuses a report of lag that has no valid time or filters", asy
   assert.deepEqual((await servers.list()).map(({ behindMs, filters }) => [behindMs, filters]), [[0, []]]);
 });
 
+Deno.test("a client cannot report more lag than the age of its connection", async () => {
+  await using servers = await serveAll("mem:");
+  using socket = await RawWebSocket.connect(servers.port);
+  await socket.say({ type: "__unread", payload: { time: "2019-01-01T00:00:00Z", topic: ["chat"] } });
+  await socket.settled();
+  await servers.untilLag("chat", { time: (await servers.list())[0].since });
+});
+
+Deno.test("a hub counts the messages that it drops, also of a client that has left", async () => {
+  using _log = captureConsole("error");
+  await using servers = await serveAll("mem:");
+  for (let count = 1; count <= 2; count++) {
+    using device = await PacketClient.connect(servers.mqtt, { clientId: "porch", protocolVersion: 4 });
+    await device.publish("a/".repeat(200), "x");
+    assert.equal((await servers.list()).find(({ connected }) => connected)?.dropped, 1);
+    await device.disconnect();
+  }
+  assert.deepEqual((await servers.list()).map(({ published, dropped }) => [published, dropped]), [[0, 2]]);
+  assert.match(await servers.readMetrics(), /^ollie_messages_dropped_total{interface="mqtt"} 2$/m);
+});
+
 Deno.test("a client that may read nothing cannot report a lag or a filter", async () => {
   await using bus = await openBus("mem:");
   await using served = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret sensor pub=temp") });
