@@ -1,7 +1,8 @@
-/** The index of the documentation and `llms.txt` name every page, with the same words. */
+/** Checks of all pages: the index and `llms.txt` name them with the same words, and their links and commands work. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { findLinkedFiles } from "../../tools/release/contents.ts";
+import { findComments } from "../support/comments.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -41,6 +42,14 @@ Deno.test("links to a part of a page lead to a heading", () => {
     }
   }
   assert.deepEqual(broken, []);
+});
+
+Deno.test("shell blocks without a #! line have no comments", () => {
+  const comments = globSync(["*.md", "{docs,tools}/**/*.md"]).flatMap((page) =>
+    [...Deno.readTextFileSync(page).matchAll(/^ *```(?:sh|bash|zsh|shell)\b[^\n]*\n(?! *#!)(.*?)^ *```/gms)]
+      .flatMap(([, code]) => findComments(code)).map((comment) => `${page}: ${comment}`)
+  );
+  assert.deepEqual(comments, []);
 });
 
 /** Returns the headings of a page, as links name them. */

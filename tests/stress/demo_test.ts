@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
 import { startInvoices } from "../../tools/demo/invoices.ts";
+import { findComments } from "../support/comments.ts";
 import { until } from "../support/deadline.ts";
 import { shell } from "../support/ollie.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
@@ -10,6 +11,7 @@ import { DEMO, startDemo, TASK } from "../tools/running_demo.ts";
 Deno.test("each command that the demo suggests works from any directory", async () => {
   await using demo = await startDemo();
   assert.equal(demo.commands.length, 5);
+  assert.deepEqual(demo.output.split("\n").flatMap(findComments), []);
   const [sessions, chat, orders, groups, said] = await paste(demo.commands);
   assert.match(sessions, /^session\.\w+\.state (planning|working|idle)\n$/);
   assert.match(chat, /^message\.sent:conv-\d+ .+\n$/);
@@ -137,7 +139,7 @@ Deno.test("a demo that cannot start reports the reason and leaves nothing", asyn
 
 Deno.test("the README's first run of the demo says that it is downloading, and lists no download", async () => {
   using cache = temporaryDirectory();
-  const [, words] = /^npx -y deno@\S+ (.+demo\S+) /m.exec(Deno.readTextFileSync("README.md")) ?? assert.fail();
+  const [, words] = /^npx -y deno@\S+ (.+demo\S+)$/m.exec(Deno.readTextFileSync("README.md")) ?? assert.fail();
   await using demo = await startDemo(["env", `DENO_DIR=${cache.path}`, Deno.execPath(), ...words.split(" ")]);
   demo.running.signal("SIGTERM");
   assert.deepEqual(await demo.running.stderr.rest(), ["Downloading packages, only for this first run."]);

@@ -18,6 +18,8 @@ interface Demo extends AsyncDisposable {
   readonly running: Running;
   readonly directory: string;
   readonly url: string;
+  /** The text that the demo prints at its start. */
+  readonly output: string;
   /** The commands that the demo suggests. */
   readonly commands: readonly string[];
   /** Returns the processes that the demo has started. */
@@ -40,7 +42,8 @@ export async function startDemo(command: readonly string[] = DEMO): Promise<Demo
     running,
     directory,
     url,
-    commands: said.slice(2, -1).filter((line) => line !== "" && !line.startsWith("#")),
+    output: said.join("\n"),
+    commands: said.filter((line) => line.startsWith("  ")).map((line) => line.trim()),
     pids: () => listProcesses(directory),
     gone: () => until(`the end of ${directory}`, () => !exists(directory) && listProcesses(directory).length === 0),
     async [Symbol.asyncDispose]() {

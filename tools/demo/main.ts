@@ -66,22 +66,22 @@ function formatInstructions(servers: DemoServers, path: string, socket: string, 
     `A shop, a chat, agents, sensors and a build publish to one bus now. Watch them in a browser, at ${url}/`;
   if (IS_WINDOWS) return `${introduction}\nor with: deno task ollie sub -m -n -f text ${socket}\n\nCtrl-C ends this.`;
   return `${introduction}
-or in another terminal, with any of these:
+or in another terminal, with any of the indented commands.
 
-# what sessions are up to, from the directory ${path}
-${ollie} sub -m -n -f text -e 'session.*.state' ${quoteShellWord(path)}
+What sessions are up to, from the directory ${path}:
+  ${ollie} sub -m -n -f text -e 'session.*.state' ${quoteShellWord(path)}
 
-# what is said in the chat, over 9P: write the filter, then read
-echo 'message.sent:*' | ${ollie} 9p -a ${quoteShellWord(socket)} rdwrs event
+What is said in the chat, over 9P (write the filter, then read):
+  echo 'message.sent:*' | ${ollie} 9p -a ${quoteShellWord(socket)} rdwrs event
 
-# what becomes of orders, over WebSocket
-${ollie} sub -m -n -f json -e 'order.>' ${quoteShellWord(url.replace("http:", "ws:"))}
+What becomes of orders, over WebSocket:
+  ${ollie} sub -m -n -f json -e 'order.>' ${quoteShellWord(url.replace("http:", "ws:"))}
 
-# the group that sends invoices; "jobs list", "jobs show" and "jobs logs -f" look up its jobs
-${ollie} jobs ${quoteShellWord(path)}
+The group that sends invoices ("jobs list", "jobs show" and "jobs logs -f" look up its jobs):
+  ${ollie} jobs ${quoteShellWord(path)}
 
-# say something yourself: clients that watch the chat receive it
-echo hello | ${ollie} pub ${quoteShellWord(path)} message.sent:conv-123
+Say something yourself, to the clients that watch the chat:
+  echo hello | ${ollie} pub ${quoteShellWord(path)} message.sent:conv-123
 
 Ctrl-C ends this, and removes ${servers.directory}.`;
 }

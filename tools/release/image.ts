@@ -2,8 +2,10 @@
  * The container image for the CPU of this machine, which `docker load` and `podman load` read. Podman makes it,
  * without a registry, from the libraries of this Debian or Ubuntu.
  *
+ * Reads the archive in dist/release, and writes the image beside it:
+ *
  * ```sh
- * deno run --allow-all tools/release/image.ts   # from the archive in dist/release, into the same directory
+ * deno run --allow-all tools/release/image.ts
  * ```
  *
  * @module

@@ -2,8 +2,10 @@
  * Writes the installers of a published release: an install script, a formula for Homebrew and a Nix flake. They contain
  * the sums of the files. It also signs the sums of all files.
  *
+ * KEY is the file of a secret key of minisign:
+ *
  * ```sh
- * deno run --allow-all tools/release/installers.ts REPOSITORY KEY   # KEY is the file of a secret key of minisign
+ * deno run --allow-all tools/release/installers.ts REPOSITORY KEY
  * ```
  *
  * @module

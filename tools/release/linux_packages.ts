@@ -2,8 +2,9 @@
  * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions and
  * the units for systemd.
  *
+ * Reads the archives in dist/release, and writes the packages beside them:
+ *
  * ```sh
- * # Reads the archives in dist/release, and writes the packages beside them.
  * deno run --allow-all tools/release/linux_packages.ts REPOSITORY
  * ```
  *

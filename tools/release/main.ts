@@ -2,10 +2,12 @@
  * `deno task release`: builds an archive for each kind of machine, the npm package of the client, and a file with their
  * SHA-256 sums.
  *
+ * Writes to dist/release. `--target` picks one archive, and may be repeated. `--tag` fails unless it names the version:
+ *
  * ```sh
- * deno task release                                       # all, into dist/release/
- * deno task release --target x86_64-unknown-linux-gnu     # one; give it again for several
- * deno task release --tag v0.1.0                          # all, if that is the version
+ * deno task release
+ * deno task release --target x86_64-unknown-linux-gnu
+ * deno task release --tag v0.1.0
  * ```
  *
  * @module

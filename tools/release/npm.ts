@@ -2,8 +2,10 @@
  * Builds the npm packages: `ollie`, a package with the executable for each platform, and the client. npm installs the
  * executable for the user's platform.
  *
+ * Reads the archives in dist/release, and writes to dist/npm:
+ *
  * ```sh
- * deno run --allow-all tools/release/npm.ts [REPOSITORY]   # from the archives in dist/release, into dist/npm
+ * deno run --allow-all tools/release/npm.ts [REPOSITORY]
  * ```
  *
  * No package has an install script, so they work with `--ignore-scripts`.

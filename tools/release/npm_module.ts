@@ -2,8 +2,10 @@
  * Builds the ES modules and the types of the npm packages: `@ollie/ollie`, which npm.ts completes with the command, and
  * `@ollie/client`, which has only `Spoke` and `createPubSub`.
  *
+ * Writes dist/ollie-module.tgz and dist/ollie-client.tgz:
+ *
  * ```sh
- * deno run --allow-all tools/release/npm_module.ts   # writes dist/ollie-module.tgz and dist/ollie-client.tgz
+ * deno run --allow-all tools/release/npm_module.ts
  * ```
  *
  * @module

@@ -39,7 +39,7 @@ export const command: Command = {
   examples: [
     ["ollie events /tmp/a", "print all events"],
     ["ollie events -e 'session.>' --since 1h -f text /tmp/a", "print some topics of the last hour"],
-    ["ollie events --since $(date -d yesterday +%F) --until $(date +%F) /tmp/a", "print yesterday's events"],
+    ["ollie events --since 2026-12-07 --until 2026-12-08 /tmp/a", "print the events of one day"],
     ["ollie events --latest -f json /tmp/a | jq .payload", "print the last value of each topic"],
   ],
 };

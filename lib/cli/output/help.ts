@@ -176,8 +176,10 @@ export function formatOverview(subcommands: Subcommands, stream: HelpStream): st
     "An event bus that needs no server: each event is a file in a directory.",
     groups.join(""),
     heading("Examples:"),
-    "  echo red | ollie pub /tmp/a color   # publish an event",
-    "  ollie sub -m /tmp/a                 # print the stored events, then new ones\n",
+    formatExamples([
+      ["echo red | ollie pub /tmp/a color", "publish an event"],
+      ["ollie sub -m /tmp/a", "print the stored events, then new ones"],
+    ]),
     `More: ollie SUBCOMMAND --help, ${MANUAL_COMMAND}, ollie --version`,
   ].join("\n");
 }

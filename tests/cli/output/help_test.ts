@@ -9,6 +9,7 @@ import {
   splitParagraphs,
   wrapText,
 } from "../../../lib/cli/output/help.ts";
+import { findComments } from "../../support/comments.ts";
 
 const STREAM = { isTerminal: () => false };
 
@@ -92,6 +93,7 @@ Deno.test("the help of each backend shows its addresses, its options and example
     for (const word of [...backend.addresses, "Examples:\n"]) assert(help.includes(word), word);
     for (const { flag } of Object.values(backend.options)) assert(help.includes(`      --${flag}`), flag);
     for (const line of help.split("\n")) assert(line.length <= 80, line);
+    assert.deepEqual(backend.examples.flatMap(([command]) => findComments(command)), []);
   }
 });
 

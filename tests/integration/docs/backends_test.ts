@@ -26,8 +26,7 @@ async function publish(bus: string): Promise<void> {
 /** Runs each example on a bus, in order. Returns what they print, without the times. */
 async function outputs(bus: string, directory: string): Promise<Record<string, string>> {
   const printed: Record<string, string> = {};
-  for (const line of EXAMPLES.trim().split("\n")) {
-    const [example] = line.split(" #");
+  for (const example of EXAMPLES.trim().split("\n")) {
     const copy = `${directory}/copy`;
     const command = example.replaceAll("/tmp/b", copy).replaceAll("~", directory).replaceAll("/tmp/a", bus);
     // The last example copies the bus.
@@ -35,7 +34,7 @@ async function outputs(bus: string, directory: string): Promise<Record<string, s
       example.includes("/tmp/b") ? `${command} && ollie topics ${copy}` : command,
     );
     assert.deepEqual([code, stderr], [0, ""], command);
-    printed[example.trim()] = stdout.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME");
+    printed[example] = stdout.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME");
   }
   return printed;
 }

@@ -7,7 +7,7 @@ import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readExamples } from "./examples.ts";
 
-Deno.test("the commands of docs/guides/history.md print what their comments say", async () => {
+Deno.test("the commands of docs/guides/history.md print what the page says", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   await shell(`for n in 1 2; do ollie pub -d $n ${bus} number; done; ollie pub -d red ${bus} color`);

@@ -1,5 +1,6 @@
 /** The command line as a whole: help, versions, mistakes. */
 import assert from "node:assert/strict";
+import { findComments } from "../../support/comments.ts";
 import { ollie, shell, subcommandNames } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -27,7 +28,8 @@ Deno.test("the help of every subcommand has examples, explains each option, and 
     const { code, stdout, stderr } = await callOllie(args);
     assert.deepEqual([code, stderr], [0, ""]);
     assert(stdout.startsWith(`Usage: ollie ${args[0] === "--help" ? "SUBCOMMAND" : args[0]} `));
-    assert(stdout.includes("Examples:\n"));
+    const [examples] = /^Examples:\n.*?\n\n/ms.exec(stdout) ?? assert.fail(`${args[0]} has no examples`);
+    assert.deepEqual(examples.split("\n").flatMap(findComments), []);
     const lines = stdout.trimEnd().split("\n");
     const options = stdout.match(/^ {2}(-\w,| {3}) --\S+( \S+)?/gm) ?? [];
     assert.equal(options.length === 0, args[0] === "--help");

@@ -16,7 +16,7 @@ async function start(example: string, bus: string): Promise<Running> {
   return running;
 }
 
-Deno.test("the two terminals of the first example show what the comments say", async () => {
+Deno.test("the two terminals of the first example show what the page says", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);

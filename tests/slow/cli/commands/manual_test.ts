@@ -33,3 +33,8 @@ Deno.test("the manual page describes every subcommand and option", async () => {
   }
   for (const line of page.split("\n")) assert(line.length <= 80 || line.startsWith("."), line);
 });
+
+Deno.test("the examples of the manual page have no comments", async () => {
+  const { stdout: page } = await callOllie(["manual"]);
+  for (const example of page.match(/^\.EX$.*?^\.EE$/gms) ?? assert.fail()) assert.doesNotMatch(example, /\s#/);
+});
