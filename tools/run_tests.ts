@@ -1,7 +1,8 @@
 /**
  * Runs tests in several processes, for `deno task test [PATH...]`. Without a path, it runs the quick tests and the
  * README's examples. It prints a line for each process, the output of those that fail, and the totals. With
- * `--coverage` first, as `deno task coverage` has it, it also reports the coverage of lib.
+ * `--coverage` first, as `deno task coverage` has it, it also reports the coverage of lib. With `--macos` first, the
+ * tests run on an imitation of macOS.
  *
  * `deno test --parallel` would make the files threads of one process. They would share its descriptors, its locks, its
  * working directory and its umask, and so fail each other.
@@ -9,7 +10,7 @@
  * @module
  */
 import { existsSync, globSync, rmSync } from "node:fs";
-import { relative } from "node:path";
+import { relative, resolve } from "node:path";
 import project from "../deno.json" with { type: "json" };
 
 /** One more than the cores, since most tests often wait. */
@@ -28,6 +29,13 @@ const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
 
 const COVERAGE_DIRECTORY = "dist/coverage";
 const collectsCoverage = Deno.args[0] === "--coverage";
+const imitatesMacos = Deno.args[0] === "--macos";
+
+if (imitatesMacos) {
+  // The executable cannot preload a module, so the tests run the bundle.
+  Deno.env.delete("OLLIE");
+  Deno.env.set("PATH", `${resolve("tests/support/macos")}:${Deno.env.get("PATH")}`);
+}
 
 const PASSED_LINE = /^.* \.\.\. ok \(\S+\)\n/gm;
 const IGNORED_LINE = /^.* \.\.\. ignored \(\S+\)$/gm;
@@ -83,6 +91,7 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
       "test",
       "--allow-all",
       "--no-check",
+      ...imitatesMacos ? ["--preload=./tests/support/macos.ts"] : [],
       "--preload=./tests/support/watchdog.ts",
       "--preload=./tests/support/memory.ts",
       "--preload=./tests/support/after_each.ts",
@@ -128,7 +137,7 @@ async function runSuites(suites: readonly Suite[], signal: AbortSignal): Promise
   return totals;
 }
 
-const paths = Deno.args.slice(collectsCoverage ? 1 : 0).map((path) => relative(".", path));
+const paths = Deno.args.slice(collectsCoverage || imitatesMacos ? 1 : 0).map((path) => relative(".", path));
 const missing = paths.findIndex((path) => !existsSync(path) || planSuites([path]).length === 0);
 if (missing >= 0) {
   console.error(

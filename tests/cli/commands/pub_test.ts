@@ -157,7 +157,7 @@ Deno.test("ollie pub fails before it publishes an event that it cannot sync", as
   const bus = directory.path;
   await ollie(["pub", "-d", "1", bus]);
   // The directory may be written to, but not opened to be synced.
-  Deno.chmodSync(`${bus}/events`, 0o333);
+  Deno.chmodSync(`${bus}/events`, 0o311);
   const { code, stderr } = await ollie(["pub", "-d", "2", bus], { under: AS_OTHERS });
   Deno.chmodSync(`${bus}/events`, 0o755);
   const reason = "this user may not read events/, and so cannot sync it; " +

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
+import { needsLinux } from "../../../support/linux.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -89,18 +90,21 @@ Deno.test("a file that others could change, or that has no options, is not run a
   assert.equal(await handlers.running.stderr.next(), `ollie work: ${good} works on the group g`);
 });
 
-Deno.test("ollie work runs no file from a directory that others could change or replace", async () => {
-  for (const [where, mode] of [["/handlers", 0o1777], ["", 0o777]] as const) {
-    await using handlers = new Handlers();
-    handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
-    Deno.chmodSync(`${handlers.path}${where}`, mode);
-    const line = await handlers.running.stderr.next() ?? "";
-    const message = `other users can change ${handlers.path}${where};`;
-    assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
-    Deno.chmodSync(`${handlers.path}${where}`, 0o755);
-    assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
-  }
-});
+Deno.test(
+  needsLinux("Landlock", "ollie work runs no file from a directory that others could change or replace"),
+  async () => {
+    for (const [where, mode] of [["/handlers", 0o1777], ["", 0o777]] as const) {
+      await using handlers = new Handlers();
+      handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
+      Deno.chmodSync(`${handlers.path}${where}`, mode);
+      const line = await handlers.running.stderr.next() ?? "";
+      const message = `other users can change ${handlers.path}${where};`;
+      assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
+      Deno.chmodSync(`${handlers.path}${where}`, 0o755);
+      assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
+    }
+  },
+);
 
 Deno.test("ollie work refuses handlers that the server of a bus could write", async () => {
   using directory = temporaryDirectory();

@@ -6,14 +6,17 @@ import { Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { checkAlone, isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
+/** Runs a program without an environment. Outside Linux, a worker needs that to find the process, so it stays. */
+const BARE = Deno.build.os === "linux" ? "env -i" : "env";
+
 /**
  * A script that starts three processes in sessions of their own, each of which prints its id. The first has only the
  * environment of the command, the second only its standard input, and the third only its other descriptors.
  */
 const ESCAPING = `
   endless='echo $$; exec sleep 1000 >/dev/null 2>&1'
-  bash -c 'exec 10<&- 11<&- 8<&0; setsid sh -c "$0" & env -i setsid sh -c "$0" <&8 8<&- &' "$endless"
-  env -i setsid sh -c "$endless" &`;
+  bash -c 'exec 10<&- 11<&- 8<&0; setsid sh -c "$0" & ${BARE} setsid sh -c "$0" <&8 8<&- &' "$endless"
+  ${BARE} setsid sh -c "$endless" &`;
 
 /** Kills the process that would kill the commands of a worker. */
 function killGuard(worker: number): void {
