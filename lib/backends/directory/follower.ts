@@ -19,6 +19,9 @@
  * The watch of a shared directory reports no removals. There, only a listing records the index as fresh, and a query
  * for the last events checks their files with `detectRemoval`.
  *
+ * Outside Linux, only a listing proves that the index is complete. There, the update of each query lists a changed
+ * directory. A poll leaves that to `#runRescanLoop`, whose listings take a bounded share of the time.
+ *
  * A failed sync of `events/` fails its update, but no loop. The new events wait for an update whose sync succeeds.
  *
  * The first runs from `follow` to `pause`, and the other two end with their watcher. A follower that does not follow
@@ -36,6 +39,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
+import { countWatchRestarts, IS_WATCH_RELIABLE } from "../../platform/files/watch_directory.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError, suggestDiskRemedy } from "../../platform/sqlite/sqlite.ts";
@@ -94,6 +98,9 @@ export interface FollowerOptions extends Omit<ListingOptions, "signal"> {
   onError(error: unknown): void;
 }
 
+/** The cause of an update. A poll is repeated, so it may miss an event whose watch event was dropped. */
+type UpdatePurpose = "query" | "poll";
+
 /** Follows one directory. */
 export class DirectoryFollower {
   /** The index; `undefined` until the directory exists, and while the index cannot be opened. */
@@ -113,7 +120,7 @@ export class DirectoryFollower {
   #stop = new AbortController();
   #isLive = false;
   #hasWarnedOfSync = false;
-  /** Whether a query has found a removal that the watch has missed. */
+  /** Whether a query cannot rely on the watch, for example since it has found a removal that the watch has missed. */
   #needsListing = false;
   /** Whether other machines may change the directory. Their changes cause no watch events. */
   #isOnNetwork = false;
@@ -174,7 +181,8 @@ export class DirectoryFollower {
    *
    * @throws {BusError} If the directory cannot be read.
    */
-  update(): Promise<void> {
+  update(purpose: UpdatePurpose = "query"): Promise<void> {
+    if (purpose === "query" && !IS_WATCH_RELIABLE) this.#needsListing = true;
     this.#resume();
     return this.#updates.runShared("update", () => this.#updateWithRetries(this.#stop.signal));
   }
@@ -184,11 +192,11 @@ export class DirectoryFollower {
    *
    * @param signal aborts the retries, which rejects with its reason
    */
-  async updateWhenSynced(signal: AbortSignal): Promise<void> {
+  async updateWhenSynced(signal: AbortSignal, purpose: UpdatePurpose = "query"): Promise<void> {
     for (;;) {
       const startedAt = realTime.now();
       try {
-        await this.update();
+        await this.update(purpose);
         this.#hasWarnedOfSync = false;
         return;
       } catch (error) {
@@ -255,7 +263,7 @@ export class DirectoryFollower {
   async #runPollLoop(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const startedAt = realTime.now();
-      await this.updateWhenSynced(signal).catch((error) => signal.aborted || this.#options.onError(error));
+      await this.updateWhenSynced(signal, "poll").catch((error) => signal.aborted || this.#options.onError(error));
       if (signal.aborted) return;
       if (this.stallReason !== undefined) {
         await pauseAfterListing("stalled", realTime.now() - startedAt, signal);
@@ -270,8 +278,15 @@ export class DirectoryFollower {
     }
   }
 
-  async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher): Promise<void> {
+  /** @param listedRestarts the number of restarts of the watch before the last listing */
+  async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher, listedRestarts: number): Promise<void> {
     for await (const batch of watcher.readBatches()) {
+      // No file may overtake one whose watch event a restart has dropped.
+      if (listedRestarts !== countWatchRestarts()) {
+        await pauseAfterListing("unwatched", estimateListingMs(index), watcher.signal);
+        listedRestarts = countWatchRestarts();
+        await rescanDirectory(index, { signal: watcher.signal });
+      }
       index.database.verify();
       const unindexed = new Set(index.filterUnindexed(batch.flatMap(({ name, stored }) => stored ? [] : name)));
       const newFiles: AddedFile[] = [];
@@ -301,13 +316,14 @@ export class DirectoryFollower {
   async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedVersion: string): Promise<void> {
     const { signal, missesRemovals } = watcher;
     // The duration of the first listing says little: it may have built the index, or have found it fresh.
-    for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT; !signal.aborted;) {
+    for (let listingMs = estimateListingMs(index); !signal.aborted;) {
       const rescanAt = realTime.now() + RESCAN_INTERVAL_MS;
       await pauseAfterListing("watched", listingMs, signal);
-      await watcher.waitUntilDropSuspected(Math.max(0, rescanAt - realTime.now()));
+      if (IS_WATCH_RELIABLE) await watcher.waitUntilDropSuspected(Math.max(0, rescanAt - realTime.now()));
       if (signal.aborted) return;
       const { version } = readFreshness(this.#bus.path);
-      if (missesRemovals ? isIndexFresh(index) : version !== "" && version === listedVersion) continue;
+      const isWatchPartial = missesRemovals || !IS_WATCH_RELIABLE;
+      if (isWatchPartial ? isIndexFresh(index) : version !== "" && version === listedVersion) continue;
       const startedAt = realTime.now();
       await rescanDirectory(index, { signal });
       listingMs = realTime.now() - startedAt;
@@ -342,13 +358,12 @@ export class DirectoryFollower {
     checkFence(this.#bus.path);
     const watcher = this.#watcher;
     if (watcher !== undefined && !watcher.isWatching(directory)) watcher.close();
+    const needsListing = this.#needsListing;
+    this.#needsListing = false;
     try {
       if (watcher?.signal.aborted === false) await this.#confirmWatch(index, watcher, signal);
       if (watcher === undefined || watcher.signal.aborted) await this.#watchAndList(index, directory, signal);
-      if (this.#needsListing) {
-        this.#needsListing = false;
-        if (!isIndexFresh(index)) await rescanDirectory(index, { signal });
-      }
+      else if (needsListing && !isIndexFresh(index)) await rescanDirectory(index, { signal });
     } finally {
       // Other processes may add rows while this one is stalled.
       await this.#reportNewRows(index);
@@ -385,6 +400,7 @@ export class DirectoryFollower {
       ? tryOrUndefined(() => new DirectoryWatcher(`${this.#bus.path}/events`, directory, index.database.directory))
       : undefined;
     const { version } = readFreshness(this.#bus.path);
+    const restarts = countWatchRestarts();
     await refreshIndex(index, { ...this.#options, signal });
     if (watcher === undefined) return;
     const onError = (error: unknown) => {
@@ -393,7 +409,7 @@ export class DirectoryFollower {
       this.recoverOrReport(index, error);
     };
     this.#watcherLoops = Promise.all([
-      this.#runIndexLoop(index, watcher).catch(onError),
+      this.#runIndexLoop(index, watcher, restarts).catch(onError),
       this.#runRescanLoop(index, watcher, version).catch(onError),
     ]);
     await watcher.drain();
@@ -490,6 +506,10 @@ class RecentOwnEvents {
     if (event !== undefined) this.#bytes -= estimateQueuedBytes(event);
     this.#entries.delete(name);
   }
+}
+
+function estimateListingMs(index: EventIndex): number {
+  return index.readTotals().events * LISTING_MS_PER_EVENT;
 }
 
 /** Waits so long that listings take a bounded share of the time. */

@@ -12,6 +12,8 @@
  * The kernel's queue can also overflow without these signs. So the watcher asks for a listing after many watch events,
  * after a late one, and when the directory has changed after the last one.
  *
+ * Outside Linux, a watch can drop any event without a sign. A barrier would prove nothing, so there is none.
+ *
  * @module
  */
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
@@ -20,7 +22,7 @@ import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { startPoll, Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { isSameInode } from "../../platform/files/regular_file.ts";
-import { watchDirectories } from "../../platform/files/watch_directory.ts";
+import { IS_WATCH_RELIABLE, watchDirectories } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
@@ -282,11 +284,9 @@ export class DirectoryWatcher {
 
   /** Watches some directories, or throws at once. The end of the watch closes the watcher. */
   #watch(directories: readonly string[]): { readonly ended: Promise<void>; readonly missesRemovals: boolean } {
-    const { watcher, paths } = watchDirectories(directories);
-    // A watch may have closed itself.
-    this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
+    const { events, paths } = watchDirectories(directories, this.signal);
     const read = async () => {
-      for await (const event of watcher) {
+      for await (const event of events) {
         // A new directory with the same name may get the same inode, but this watch does not follow it.
         if (event.kind === "remove" && paths.some((path) => event.paths.includes(path))) return;
         this.#handleWatchEvent(event);
@@ -315,8 +315,9 @@ function createMarker(directory: string | undefined, name: string): Disposable |
   });
 }
 
-/** Returns the directory for the barriers, which is in that of the index; `undefined` if another file has its name. */
+/** Returns the directory for the barriers, which is in that of the index; `undefined` if there can be none. */
 function createBarrierDirectory(indexPath: string): string | undefined {
+  if (!IS_WATCH_RELIABLE) return undefined;
   // WORKAROUND(Deno 2.9.6): Deno opens each file that changes in a watched directory. That would release the locks on
   // the database.
   const path = `${indexPath}/barriers`;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { nameAt, readStored } from "./bus_files.ts";
@@ -210,32 +211,35 @@ Deno.test("a subscription continues when events/ is removed and created again, o
 });
 
 for (const removal of ["reported", "dropped"]) {
-  Deno.test(`a subscription watches a directory that replaces another whose removal is ${removal}`, async () => {
-    using directory = temporaryDirectory();
-    using _watch = removal === "dropped" ? dropRemovals() : undefined;
-    await using writer = new DirectoryBus(directory.path);
-    await using reader = new DirectoryBus(directory.path);
-    Deno.mkdirSync(`${directory.path}/events`);
-    const createdAt = Date.now();
-    const events = reader.subscribe("n", REJECT_ON_LOSS);
-    await events.ready;
-    // Some file systems give the new directory the inode of the old one.
-    await until("the next tick of the file system's clock", () => Date.now() > createdAt + 20);
-    Deno.removeSync(`${directory.path}/events`, { recursive: true });
-    Deno.mkdirSync(`${directory.path}/events`);
-    await until("20 events in a row without a listing", async () => {
-      using listing = blockListings();
-      for (let i = 0; i < 20; i++) {
-        await writer.publish("n", `${i}`);
-        const texts = takeTexts(events, 1);
-        const foundBy = await Promise.race([listing.begun.then(() => "listing"), texts.then(() => "watch")]);
-        if (foundBy === "listing") listing[Symbol.dispose]();
-        assert.deepEqual(await texts, [`${i}`]);
-        if (foundBy === "listing") return false;
-      }
-      return true;
-    });
-  });
+  Deno.test(
+    needsLinux("inotify", `a subscription watches a directory that replaces another whose removal is ${removal}`),
+    async () => {
+      using directory = temporaryDirectory();
+      using _watch = removal === "dropped" ? dropRemovals() : undefined;
+      await using writer = new DirectoryBus(directory.path);
+      await using reader = new DirectoryBus(directory.path);
+      Deno.mkdirSync(`${directory.path}/events`);
+      const createdAt = Date.now();
+      const events = reader.subscribe("n", REJECT_ON_LOSS);
+      await events.ready;
+      // Some file systems give the new directory the inode of the old one.
+      await until("the next tick of the file system's clock", () => Date.now() > createdAt + 20);
+      Deno.removeSync(`${directory.path}/events`, { recursive: true });
+      Deno.mkdirSync(`${directory.path}/events`);
+      await until("20 events in a row without a listing", async () => {
+        using listing = blockListings();
+        for (let i = 0; i < 20; i++) {
+          await writer.publish("n", `${i}`);
+          const texts = takeTexts(events, 1);
+          const foundBy = await Promise.race([listing.begun.then(() => "listing"), texts.then(() => "watch")]);
+          if (foundBy === "listing") listing[Symbol.dispose]();
+          assert.deepEqual(await texts, [`${i}`]);
+          if (foundBy === "listing") return false;
+        }
+        return true;
+      });
+    },
+  );
 }
 
 Deno.test("a directory that is moved away and back delivers nothing twice", async () => {

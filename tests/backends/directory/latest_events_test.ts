@@ -4,6 +4,7 @@ import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import type { RawSubscription } from "../../../lib/core/bus/bus.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { until, within } from "../../support/deadline.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";
@@ -127,18 +128,21 @@ Deno.test("a new process does not count an event that was removed while another 
   assert.deepEqual((await bus.summary()).map(({ topic }) => topic), ["other"]);
 });
 
-Deno.test("a busy shared bus does not list its directory for each query of the last events", async () => {
-  using _confinement = assumeConfinement();
-  using directory = temporaryDirectory();
-  await using bus = await watchSharedBus(directory.path);
-  // A periodic listing may coincide with some of the queries.
-  await until("a query without a listing", async () => {
-    using listings = countListings(`${directory.path}/events`);
-    const { id } = await bus.publish("color", "red");
-    assert.deepEqual(await findLatest(bus, "color"), [id]);
-    return listings.count === 0;
-  });
-});
+Deno.test(
+  needsLinux("inotify", "a busy shared bus does not list its directory for each query of the last events"),
+  async () => {
+    using _confinement = assumeConfinement();
+    using directory = temporaryDirectory();
+    await using bus = await watchSharedBus(directory.path);
+    // A periodic listing may coincide with some of the queries.
+    await until("a query without a listing", async () => {
+      using listings = countListings(`${directory.path}/events`);
+      const { id } = await bus.publish("color", "red");
+      assert.deepEqual(await findLatest(bus, "color"), [id]);
+      return listings.count === 0;
+    });
+  },
+);
 
 Deno.test("a subscriber that resumes among the latest events gets a gap for one that was removed meanwhile", async () => {
   const green = nameAt(5000, "green");

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { within } from "../../support/deadline.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Arriving, Client } from "./arrivals.ts";
@@ -92,26 +93,29 @@ Deno.test("a subscription that resumes after an event delivers older ones that a
   assert.deepEqual(received, [names[3]]);
 });
 
-Deno.test("a client that polls waits for no listing while the directory is followed", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("n", "");
-  await using following = bus.subscribe(">");
-  await following.ready;
-  const client = new Client();
-  await client.read(bus, 1);
-  const published = await bus.publish("n", "");
-  // The bus may begin a listing by itself meanwhile.
-  const { promise: isRead, resolve: allowListings } = Promise.withResolvers<void>();
-  const { readDir } = Deno;
-  using _waiting = replace("readDir", async function* (path) {
-    await isRead;
-    yield* readDir(path);
-  });
-  await client.read(bus, 1);
-  allowListings();
-  assert.equal(client.received.at(-1), published.id);
-});
+Deno.test(
+  needsLinux("inotify", "a client that polls waits for no listing while the directory is followed"),
+  async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publish("n", "");
+    await using following = bus.subscribe(">");
+    await following.ready;
+    const client = new Client();
+    await client.read(bus, 1);
+    const published = await bus.publish("n", "");
+    // The bus may begin a listing by itself meanwhile.
+    const { promise: isRead, resolve: allowListings } = Promise.withResolvers<void>();
+    const { readDir } = Deno;
+    using _waiting = replace("readDir", async function* (path) {
+      await isRead;
+      yield* readDir(path);
+    });
+    await client.read(bus, 1);
+    allowListings();
+    assert.equal(client.received.at(-1), published.id);
+  },
+);
 
 Deno.test("a text that is neither an id nor a position is refused", () => {
   using directory = temporaryDirectory();

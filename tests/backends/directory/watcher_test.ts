@@ -71,7 +71,7 @@ for (const [when, end] of Object.entries(ENDINGS)) {
   });
 }
 
-Deno.test("a watcher has reported all earlier files when its barrier has passed", async () => {
+Deno.test(needsLinux("inotify", "a watcher has reported all earlier files when its barrier has passed"), async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, []);

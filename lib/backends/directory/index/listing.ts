@@ -7,6 +7,7 @@ import type { EventParts } from "../../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { IS_WATCH_RELIABLE } from "../../../platform/files/watch_directory.ts";
 import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../../store/event_name.ts";
@@ -136,7 +137,7 @@ export async function refreshIndex(index: EventIndex, options: ListingOptions = 
     const { complete } = index.freshness;
     return (complete > startedAt && complete <= realTime.dateNow()) || isIndexFresh(index);
   };
-  if (index.readTotals().events >= LARGE_INDEX_EVENTS) {
+  if (IS_WATCH_RELIABLE && index.readTotals().events >= LARGE_INDEX_EVENTS) {
     using _request = requestBarrier(index.database.directory);
     for (let waitedMs = 0; waitedMs < FOLLOWER_WAIT_MS; waitedMs += 2) {
       await sleep(2);

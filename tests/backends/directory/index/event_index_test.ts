@@ -45,19 +45,22 @@ Deno.test("a reader lists a directory whose timestamp is too recent to show a ch
   assert.deepEqual(await readStored(path, { from: "start" }), [A, B]);
 });
 
-Deno.test("a process that follows the directory spares other readers their listing", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, [A]);
-  await using bus = new DirectoryBus(path);
-  await using _following = await awaitReady(bus.subscribe("n"));
-  using _listing = blockListings();
-  moveEvent(path, B);
-  // The timestamp is then old enough to be trusted.
-  Deno.utimeSync(`${path}/events`, 1, 1);
-  await within(bus.summary(), "the update");
-  assert.deepEqual(await within(readStored(path, { from: "start" }), "the events"), [A, B]);
-});
+Deno.test(
+  needsLinux("inotify", "a process that follows the directory spares other readers their listing"),
+  async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    make(path, [A]);
+    await using bus = new DirectoryBus(path);
+    await using _following = await awaitReady(bus.subscribe("n"));
+    using _listing = blockListings();
+    moveEvent(path, B);
+    // The timestamp is then old enough to be trusted.
+    Deno.utimeSync(`${path}/events`, 1, 1);
+    await within(bus.summary(), "the update");
+    assert.deepEqual(await within(readStored(path, { from: "start" }), "the events"), [A, B]);
+  },
+);
 
 for (
   const [fault, spoil] of Object.entries<(path: string) => void>({

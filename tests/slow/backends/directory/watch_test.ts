@@ -6,6 +6,7 @@ import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { FollowerScene, replace } from "../../../backends/directory/scripted_watch.ts";
 import { within } from "../../../support/deadline.ts";
+import { needsLinux } from "../../../support/linux.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -70,28 +71,31 @@ Deno.test("a follower reports a linked file without a periodic poll", async () =
   await scene.expect(A);
 });
 
-Deno.test("a reader of a large, shared directory asks its follower instead of listing all events", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, Array.from({ length: 20_000 }, (_, index) => nameAt(index)), "");
-  Deno.chmodSync(`${path}/events`, 0o775);
-  trustPath(path);
-  using _periods = replacePeriods(NEVER_MS);
-  await using follower = new DirectoryBus(path);
-  await using events = follower.subscribe(">");
-  await events.ready;
-  await follower.publish("n", "");
-  await events.next();
-  // Only the follower can end this listing.
-  using _readDir = replace("readDir", async function* () {
-    for (;;) yield { name: ".other", isFile: true, isDirectory: false, isSymlink: false };
-  });
-  for (const query of ["the first query", "a query after a barrier"]) {
-    await using reader = new DirectoryBus(path);
-    const topics = await within(reader.summary(), query);
-    assert.equal(topics[0].events, 20_001);
-  }
-});
+Deno.test(
+  needsLinux("inotify", "a reader of a large, shared directory asks its follower instead of listing all events"),
+  async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    make(path, Array.from({ length: 20_000 }, (_, index) => nameAt(index)), "");
+    Deno.chmodSync(`${path}/events`, 0o775);
+    trustPath(path);
+    using _periods = replacePeriods(NEVER_MS);
+    await using follower = new DirectoryBus(path);
+    await using events = follower.subscribe(">");
+    await events.ready;
+    await follower.publish("n", "");
+    await events.next();
+    // Only the follower can end this listing.
+    using _readDir = replace("readDir", async function* () {
+      for (;;) yield { name: ".other", isFile: true, isDirectory: false, isSymlink: false };
+    });
+    for (const query of ["the first query", "a query after a barrier"]) {
+      await using reader = new DirectoryBus(path);
+      const topics = await within(reader.summary(), query);
+      assert.equal(topics[0].events, 20_001);
+    }
+  },
+);
 
 Deno.test("a follower of a shared directory confirms each change with one barrier", async () => {
   using directory = temporaryDirectory();
