@@ -9,7 +9,9 @@ import { onSignal } from "../../signals.ts";
 import {
   type Descriptor,
   type Descriptors,
+  ENOENT,
   type EnvironmentEntry,
+  isEmptyProgram,
   libc,
   openPipe,
   openWorkingDirectory,
@@ -17,7 +19,6 @@ import {
   SystemError,
 } from "./system.ts";
 
-const ENOENT = 2;
 const ENOEXEC = 8;
 const WNOHANG = 1;
 const POLLIN = 1;
@@ -88,6 +89,9 @@ export class ChildProcesses implements Disposable {
     } catch (error) {
       if (!(error instanceof SystemError)) throw error;
       // A shell would run the empty file of an unfinished deployment, and report success.
+      if (error.number === ENOEXEC && isEmptyProgram(command[0], this.#directory)) {
+        throw new CommandError(`cannot run ${command[0]}: it is incomplete: the file is empty`, { cause: error });
+      }
       if (error.number === ENOEXEC && this.#started.get(command[0]) === "directly") {
         throw new CommandError(`cannot run ${command[0]}: it is incomplete, or has lost its #! line`, { cause: error });
       }

@@ -1,14 +1,15 @@
-/** `ollie work` while a deployment replaces its command. */
+/** How `ollie work` finds its command, also while a deployment replaces it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { OLLIE, Running } from "../../../support/ollie.ts";
+import { OLLIE, Running, shell } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Shell commands that break `current/run`, with the reason that the worker reports. */
 const FAULTS = [
   ["rm current/run", "there is no such program"],
   ["chmod -x current/run", "permission denied"],
-  [": > current/run", "it is incomplete"],
+  [": > current/run", "it is incomplete: the file is empty"],
+  ["echo 'echo half' > current/run", "it is incomplete, or has lost its #! line"],
   ["exec 3>> current/run", "text file busy"],
   ["rm -r old", "there is no such program"],
 ];
@@ -43,3 +44,35 @@ for (const [fault, reason] of FAULTS) {
     assert.equal(await worker.stdout.next(), "new 1");
   });
 }
+
+for (const command of ["bin/job", "job"]) {
+  for (const firstLine of ["#!/bin/sh\n", ""]) {
+    Deno.test(`a job is not done when ${command} has become empty, ${firstLine ? "with" : "without"} #!`, async () => {
+      using directory = temporaryDirectory();
+      const { path } = directory;
+      Deno.mkdirSync(`${path}/bin`);
+      // The first job truncates the command, as `cp` does when it begins.
+      Deno.writeTextFileSync(`${path}/bin/job`, `${firstLine}: > bin/job\n`, { mode: 0o700 });
+      await using bus = new DirectoryBus(`${path}/bus`);
+      for (const payload of ["1", "2"]) await bus.publish("n", payload);
+      const work = [...OLLIE, "work", "-g", "g", "./bus", "--", command];
+      await using worker = new Running(["sh", "-c", 'cd "$0"; PATH=$0/bin:$PATH exec "$@"', path, ...work]);
+      const [, warning] = await worker.stderr.take(2);
+      assert.equal(warning, `ollie work: cannot run ${command}: it is incomplete: the file is empty; trying again`);
+      assert.equal((await bus.groups.list())[0].done, 1);
+    });
+  }
+}
+
+Deno.test("a worker runs the first executable file of its name in PATH", async () => {
+  using directory = temporaryDirectory();
+  const { stdout, stderr } = await shell(
+    `mkdir -p folder/job plain first second
+    for name in plain first second; do echo "echo $name" > $name/job; done
+    chmod +x first/job second/job
+    ollie pub -d 1 ./bus n
+    PATH=missing:folder:plain:first:second:$PATH ollie work -g g --drain ./bus -- job`,
+    { cwd: directory.path },
+  );
+  assert.equal(stdout, "first\n", stderr);
+});
