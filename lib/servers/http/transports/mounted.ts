@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { IncomingMessage, Server, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Server, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
@@ -32,8 +32,8 @@ export interface MountOptions extends Omit<WsOptions, "isSecure"> {
   readonly isClosed: () => boolean;
 }
 
-/** A connection of the host. */
-type HostSocket = Socket & { readonly server?: Server };
+/** A connection of the host. Only newer versions of `@types/node` declare `server`, as one of `node:net`. */
+type HostSocket = Socket & { readonly server?: Server & { readonly headersTimeout?: number } | null };
 
 /** Time for another listener to take an upgrade if the host has no `headersTimeout`, in milliseconds. */
 const DEFAULT_TAKEOVER_TIMEOUT_MS = 60_000;
