@@ -170,6 +170,13 @@ export interface PublishOptions {
    * @default {0}
    */
   readonly priority?: number | undefined;
+  /**
+   * Whether the event becomes the retained event of its topic, which `from: "retained"` returns. An empty string as the
+   * value clears that state instead.
+   *
+   * @default {false}
+   */
+  readonly retain?: boolean | undefined;
   /** Metadata of the value, such as its `content-type`. */
   readonly headers?: EventHeaders | undefined;
 }
@@ -185,7 +192,7 @@ export interface SubscribeOptions {
    * - `{ last }`: the last so many. With `before`, it begins so many before the event with that id.
    * - `{ since }`: those dated from this time on. ISO 8601; without a zone, it is the local time.
    * - `"latest"`: the last one of each topic.
-   * - `"retained"`: the last one of each topic that has the header `retain: true`.
+   * - `"retained"`: the last one of each topic that was published with `retain: true`.
    *
    * @default {"now"}
    */

@@ -17,7 +17,7 @@ import { checkOptions, isRecord, type OptionRules, SIGNAL, TEXT } from "../../pl
 import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
 import { isIdempotencyKey, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
-import { isPriority, normalizeHeaders, PRIORITY_RANGE } from "../event/headers.ts";
+import { isPriority, normalizeHeaders, PRIORITY_RANGE, RETAIN_HEADER } from "../event/headers.ts";
 import type { PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
 
 /** GraphQL Yoga takes the id as an argument of its own. Here, the next argument then counts as the options. */
@@ -40,6 +40,7 @@ const PUBLISH_RULES: OptionRules<PublishOptions> = {
   timeZone: TEXT,
   ttlMs: MILLISECONDS,
   priority: { expected: PRIORITY_RANGE, accepts: isPriority },
+  retain: BOOLEAN,
   headers: OBJECT,
 };
 
@@ -105,11 +106,12 @@ function hasMembers(value: unknown, rules: Record<string, { accepts(value: unkno
  */
 export function toRawPublishOptions(topic: string, options: PublishOptions): RawPublishOptions {
   checkOptions("publish an event", options, PUBLISH_RULES, ID_HINT);
-  const { delayMs, due, ...others } = options;
+  const { delayMs, due, retain, ...others } = options;
   if (Number(delayMs !== undefined) + Number(due !== undefined) + Number(others.cron !== undefined) > 1) {
     throw new BusError("invalid", "cannot publish an event: it has several times; pass one of delayMs, due and cron");
   }
-  const converted = { ...others, headers: normalizeHeaders(topic, others.headers) };
+  const headers = retain ? { ...others.headers, [RETAIN_HEADER]: "true" } : others.headers;
+  const converted = { ...others, headers: normalizeHeaders(topic, headers) };
   if (delayMs !== undefined) return { ...converted, due: new Date(Date.now() + delayMs).toISOString(), isDelay: true };
   return due === undefined ? converted : { ...converted, due: typeof due === "string" ? due : due.toISOString() };
 }

@@ -233,6 +233,29 @@ export function testTypedBus(route: Route): void {
     assert.equal((await bus.jobs.job("long", id))?.state, "cancelled");
   });
 
+  test("retain makes an event the retained one of its topic, until an empty one clears that", async (bus) => {
+    const readRetained = () =>
+      Array.fromAsync(bus.subscribe("color", { from: "retained", until: "now" }), ({ detail }) => detail);
+    await bus.publish("color", "red", { retain: true });
+    await bus.publish("color", "green", { retain: false });
+    assert.deepEqual(await readRetained(), ["red"]);
+    await bus.publish("color", "", { retain: true });
+    assert.deepEqual(await readRetained(), []);
+  });
+
+  test("a worker warns once when only a last * has matched an id", async (bus) => {
+    using errors = captureConsole("error");
+    for (const name of ["order.placed:7", "order.placed:8", "order.placed:ann@example.com"]) await bus.publish(name);
+    const ids: string[] = [];
+    await bus.work("g", "order.*", ({ name }) => void ids.push(name.id)).drain();
+    assert.deepEqual(ids, ["7", "8"]);
+    assert.equal(errors.messages.length, 1);
+    assert.match(
+      errors.messages[0],
+      /the filter order\.\* matches order\.placed:7, .*; use order\.> or order\.placed:\*$/,
+    );
+  });
+
   test("a bus that is closed ends its states, and takes no event", async (bus) => {
     await bus.publish("n", 1, { ttlMs: DAY_MS });
     const state = bus.state("n");

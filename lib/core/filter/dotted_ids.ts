@@ -1,0 +1,29 @@
+/**
+ * Warns of a filter that works only until the first id with a dot. A last `*` matches one segment, so `order.*` matches
+ * `order.placed:7`, and skips `order.placed:ann@example.com`.
+ *
+ * @module
+ */
+import type { Log } from "../../platform/runtime/callbacks.ts";
+import { compileFilter, compileFilters } from "./filter.ts";
+
+/** Matches a topic whose last segment has an id, and captures all before that id. */
+const ENDS_WITH_ID = /^(.*\.[^.:]+:)[^.]+$/;
+
+/** Returns a function for each received topic. It warns once, when only a last `*` has matched a topic with an id. */
+export function createDottedIdCheck(filters: readonly string[], warn: Log): (topic: string) => void {
+  let uncheckedFilters = filters.filter((filter) => filter.endsWith(".*"));
+  const matchesOther = compileFilters(filters.filter((filter) => !filter.endsWith(".*")));
+  return (topic) => {
+    if (uncheckedFilters.length === 0) return;
+    const [, name] = ENDS_WITH_ID.exec(topic) ?? [];
+    if (name === undefined || matchesOther(topic) || matchesOther(`${topic}.x`)) return;
+    const filter = uncheckedFilters.find((filter) => compileFilter(filter)(topic));
+    if (filter === undefined) return;
+    uncheckedFilters = [];
+    warn(
+      `the filter ${filter} matches ${topic}, but skips each id with a dot, such as an e-mail address; ` +
+        `use ${filter.slice(0, -1)}> or ${name}*`,
+    );
+  };
+}
