@@ -30,6 +30,9 @@ import { checkSubdirectory } from "./layout.ts";
 import { StagedEvents } from "./publish/staged_events.ts";
 import { DATABASE_FILE, SharedDatabase } from "./work/database.ts";
 
+/** The files in which macOS keeps the view of a folder, and the attributes of a file. */
+const MACOS_METADATA = /^\.(?:DS_Store$|_)/;
+
 /** One directory, for the time of its move. Its methods throw the errors of SQLite and of the system. */
 export class DirectoryOrigin implements MoveOrigin {
   readonly name: string;
@@ -74,6 +77,7 @@ export class DirectoryOrigin implements MoveOrigin {
       listProducers: () => new Producers(sql).list(),
       listForeignFiles: () =>
         Deno.readDirSync(`${this.#bus.path}/events`)
+          .filter(({ name }) => !MACOS_METADATA.test(name))
           // WORKAROUND(Deno 2.9.6): Deno replaces invalid UTF-8 in a name.
           .filter(({ name, isDirectory }) =>
             isDirectory || !isEventName(name) || (name.includes("\ufffd") && !index.has(name))

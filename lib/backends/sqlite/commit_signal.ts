@@ -9,8 +9,9 @@
  */
 import { sleep } from "../../platform/async/timers.ts";
 import { watchForChanges } from "../../platform/files/watch_directory.ts";
+import { createFile, generateTemporaryPath, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import type { OpenFile } from "../../platform/runtime/system.ts";
+import { type OpenFile, system } from "../../platform/runtime/system.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 
 /**
@@ -53,7 +54,15 @@ export class CommitSignal {
     if (watch !== undefined && watch.leaderLock === undefined && watch.signals++ % SIGNALS_PER_ELECTION === 0) {
       tryOrUndefined(() => this.#tryLead(watch));
     }
-    tryOrUndefined(() => this.#files?.[watch?.leaderLock === undefined ? "all" : "followers"].truncateSync());
+    tryOrUndefined(() => this.#changeDirectory(watch?.leaderLock === undefined ? "all" : "followers"));
+  }
+
+  #changeDirectory(directory: keyof SignalFiles): void {
+    if (system.build.os !== "darwin") return this.#files?.[directory].truncateSync();
+    // Within a second, macOS reports only the first of several equal changes of a file. It reports each new name.
+    const path = generateTemporaryPath(`${this.#path}/${directory}/commit`);
+    createFile(path, "", PRIVATE_FILE).close();
+    system.removeSync(path);
   }
 
   #tryLead(watch: Watch): void {

@@ -23,7 +23,7 @@ const EXPLANATION_COLUMN = 27;
 /** Maximum number of examples for a subcommand. */
 const MAX_EXAMPLES = 3;
 /** The command that shows the manual. */
-const MANUAL_COMMAND = "ollie manual | man -l -";
+export const MANUAL_COMMAND: string = `ollie manual | ${Deno.build.os === "darwin" ? "mandoc -a" : "man -l -"}`;
 
 /** The stream that shows the help: standard output, or standard error after a mistake. */
 export type HelpStream = Pick<typeof Deno.stdout, "isTerminal">;

@@ -338,10 +338,11 @@ export function createDirectories(userPath: string): void {
   if (hasPermission("read", parent) && hasPermission("write", parent)) {
     createDirectories(parent);
     const { uid, mode } = system.statSync(parent);
-    const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
+    // Only on Linux does a new directory inherit the set-group-ID bit by itself.
+    const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & (SETGID_BIT | GROUP_BITS) : 0;
     const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
     const choosePermissions = (created: number) => ({ uid: owner, gid: null, mode: created | groupBits });
-    createDirectoryAtomically(path, 0o755 | groupBits, choosePermissions);
+    createDirectoryAtomically(path, 0o755 | groupBits & GROUP_BITS, choosePermissions);
   }
   // WORKAROUND(Deno 2.9.6): Deno lets a program create the parents of a directory that it may write to, but only
   // together with the directory.

@@ -43,6 +43,9 @@ export function formatConnectionRefusal(count: number): string {
 /** Time until `accept` is retried after an error, in milliseconds. */
 const ACCEPT_RETRY_DELAY_MS = 100;
 
+/** Number of times that `accept` fails with `EINVAL` between two delays. */
+const INVALID_ACCEPTS_PER_DELAY = 256;
+
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
 export const RESERVED_DESCRIPTORS = 32;
 
@@ -73,7 +76,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
     if (realTime.now() - limit.at > MINUTE_MS) limit = { max: maxConnections, at: -Infinity };
     return connections() < limit.max || evict();
   };
-  for (;;) {
+  for (let invalidCount = 0;;) {
     try {
       if (closing() >= MAX_CLOSING_CONNECTIONS && connections() + closing() > limit.max) {
         log("full", `there are ${limit.max} connections, the maximum: others wait until one closes`);
@@ -91,6 +94,8 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
     } catch (error) {
       // Retry at once: with a delay, clients that reset their connections would keep out the others.
       if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
+      // macOS reports a reset connection with EINVAL. On Linux, that means a broken listener, which fails each retry.
+      if (hasCode(error, "EINVAL") && ++invalidCount % INVALID_ACCEPTS_PER_DELAY !== 0) continue;
       if (isOutOfDescriptors(error)) {
         limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: realTime.now() };
         const reason = errorReason(error);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { tryOrUndefined } from "../runtime/errors.ts";
 import { isDeno } from "../runtime/system.ts";
 import { acceptConnection } from "./accept.ts";
 import type { DuplexStream } from "./byte_stream.ts";
@@ -51,9 +52,15 @@ export interface Listener {
 
 /**
  * Whether Deno can listen with `SO_REUSEPORT`. It needs `--unstable-net` for that, and exits without it. Other runtimes
- * load this module, too.
+ * load this module, too. WORKAROUND(Deno 2.9.6): Outside Linux, Deno ignores the option.
  */
-const canSharePort = isDeno && "listenDatagram" in Deno;
+const canSharePort = isDeno && Deno.build.os === "linux" && "listenDatagram" in Deno;
+
+/** Returns the error of an action that needs `SO_REUSEPORT`, where Deno cannot use that. */
+function createSharingError(action: string, alternative: string): Error {
+  const condition = Deno.build.os === "linux" ? "with --unstable-net" : `on Linux; ${alternative}`;
+  return new Error(`Deno can ${action} only ${condition}`);
+}
 
 /** Options of `Deno.listen`, `Deno.listenTls` and `Deno.serve`. */
 type BindOptions = TcpOptions | TcpOptions & Certificate;
@@ -79,7 +86,7 @@ export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; cl
    * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
   constructor({ hostname, port, tls, reusePort = false }: ListenOptions, bind: (options: BindOptions) => Bound) {
-    if (reusePort && !canSharePort) throw new Error("Deno can share a port only with --unstable-net");
+    if (reusePort && !canSharePort) throw createSharingError("share a port", "leave out --reuse-port, or reusePort");
     // A trial listener fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could
     // share it by mistake. For port 0, the system chooses one that no server has.
     if (tls !== undefined && !reusePort && port !== 0) Deno.listen({ hostname, port }).close();
@@ -106,7 +113,7 @@ export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; cl
   useCertificate(certificate: Certificate): void {
     if (this.#isClosed) throw new Error("the server is closed");
     if (!("cert" in this.#options)) throw new Error("the server was started without TLS");
-    if (!canSharePort) throw new Error("Deno can change the certificate of a server only with --unstable-net");
+    if (!canSharePort) throw createSharingError("change the certificate of a server", "restart the server");
     this.#replace({ ...this.#options, ...certificate });
   }
 
@@ -158,7 +165,8 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
       // Another listener has replaced this one.
       if (connection === undefined) continue;
       if ("handshake" in connection) return this.#tlsConnections.add(connection);
-      connection.setNoDelay();
+      // On macOS, this fails if the client has reset the connection. The first read then ends it.
+      tryOrUndefined(() => connection.setNoDelay());
       return connection;
     }
     return undefined;

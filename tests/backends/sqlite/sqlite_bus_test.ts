@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { until } from "../../support/deadline.ts";
 import { pruneDatabase } from "../../support/prune.ts";
-import { take, takeJob, takeTexts } from "../../support/reading.ts";
+import { awaitReady, take, takeJob, takeTexts } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
 const OLD = "2020-05-08T12:34:56.123456789Z";
@@ -239,5 +241,22 @@ test("the view finds an event and a period by an index", async (bus, path) => {
     const query = `SELECT id FROM events WHERE sort_key ${condition} GROUP BY topic`;
     assert.equal(sql.prepare(query).get()?.id, id);
     assert.doesNotMatch(JSON.stringify(sql.prepare(`EXPLAIN QUERY PLAN ${query}`).all()), /SCAN log/);
+  }
+});
+
+test("each commit of another connection wakes a subscriber, without a poll", async (publisher, path) => {
+  await publisher.publish("start", "");
+  const { setTimeout } = realTime;
+  // Only a poll waits so long.
+  using _noPolls = replaceMethod(
+    realTime,
+    "setTimeout",
+    (callback, ms = 0) => setTimeout(ms < 200 ? callback : () => {}, ms),
+  );
+  await using subscriber = new SqliteBus(path);
+  await using events = await awaitReady(subscriber.subscribe("n"));
+  for (let n = 0; n < 20; n++) {
+    await publisher.publish("n", `${n}`);
+    assert.deepEqual(await takeTexts(events, 1), [`${n}`]);
   }
 });

@@ -50,7 +50,7 @@ Options:
                            word word word word word word word word word word end
       --kind KIND          which kind: a, b
 
-More: ollie manual | man -l -
+More: ollie manual | ${Deno.build.os === "darwin" ? "mandoc -a" : "man -l -"}
 `,
   );
 });

@@ -216,3 +216,12 @@ Deno.test("ollie_pub does not write through a link that another user puts in the
   assert.equal(Deno.readTextFileSync(other), "");
   assert.equal(Deno.readLinkSync(`${bus.path}/events/${listNames(bus.path)[0]}`), other);
 });
+
+Deno.test("ollie_pub leaves the settings of bash 3.2 alone, which has no `local -`", async () => {
+  using bus = await newBus();
+  const oldFunction = FUNCTION.replace(/\blocal -$/m, "local 0");
+  assert.notEqual(oldFunction, FUNCTION);
+  const script =
+    `${oldFunction}\nunset EPOCHREALTIME; before=$(set -o); ollie_pub "$1" n; [[ $(set -o) == "$before" ]]`;
+  assert.deepEqual(await run("bash", script, [bus.path]), { code: 0, stdout: `<pub><${bus.path}><n>`, stderr: "" });
+});

@@ -3,6 +3,11 @@
 # bus that other users can change, and a umask that would hide the event from its readers.
 # This function was printed by `ollie completions --pub`.
 ollie_pub() {
+  # Only on Linux does `sync` take a file, and wait for the disk. An old bash lacks the clock, and `local -`.
+  if [[ $OSTYPE != linux* || -z ${ZSH_VERSION-}${EPOCHREALTIME-} ]]; then
+    ollie pub "$@"
+    return
+  fi
   local bus='' topic='' name now second file state
   if [[ -n ${ZSH_VERSION-} ]]; then
     emulate -L zsh
@@ -18,9 +23,7 @@ ollie_pub() {
   esac
   name=${topic//[%]/%25}
   name=${name//[\/]/%2F}
-  # Only on Linux does `sync` take a file, and wait for the disk.
-  if [[ $OSTYPE != linux* ||
-    -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
+  if [[ -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
     ! -d $bus/events || -L $bus/events || ! -d $bus/tmp || -L $bus/tmp ||
     .$topic. == *..* || $topic == -* || $topic == __* || $topic == *[^!-~]* || $topic == *[\*\>]* ||
     ${#name} -gt 200 || $(umask) != *[0-3][0-3] ]] || ! _ollie_is_private "$bus"; then

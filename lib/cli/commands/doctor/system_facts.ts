@@ -25,8 +25,11 @@ for part in . events tmp; do
   [ -x "$1/$part" ] && may=\${may}x
   say "may $part" "$may"
 done
-say type "$(stat -f -c %T "$1" 2>/dev/null)"
-say inodes "$(df -Pi "$1" 2>/dev/null | tail -n 1)"
+# The stat of BSD refuses -c, and its df prints other columns.
+if type=$(stat -c %T -f "$1" 2>/dev/null); then
+  say type "$type"
+  say inodes "$(df -Pi "$1" 2>/dev/null | tail -n 1)"
+fi
 say watches "$(cat /proc/sys/fs/inotify/max_user_watches 2>/dev/null)"
 say instances "$(cat /proc/sys/fs/inotify/max_user_instances 2>/dev/null)"
 set --

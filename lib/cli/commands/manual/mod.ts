@@ -15,7 +15,7 @@ import {
   type OptionTable,
   type Subcommands,
 } from "../../options/command.ts";
-import { formatOperands, splitParagraphs, wrapText } from "../../output/help.ts";
+import { formatOperands, MANUAL_COMMAND, splitParagraphs, wrapText } from "../../output/help.ts";
 import { printResult } from "../../output/stdout.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 
@@ -28,7 +28,7 @@ export const command: Command = {
   description: "Print the manual page, in the format that man reads.",
   options,
   examples: [
-    ["ollie manual | man -l -", "read the manual page"],
+    [MANUAL_COMMAND, "read the manual page"],
     ["ollie manual > /usr/local/share/man/man1/ollie.1", "install the manual page"],
   ],
 };

@@ -5,7 +5,7 @@
  */
 import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { acceptConnection } from "../../../platform/network/accept.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatNinepAddress, type NinepAddress } from "../../../protocols/ninep/address.ts";
 import { explainListenError } from "../../shared/listening.ts";
 import { SocketFile } from "./socket_file.ts";
@@ -60,9 +60,10 @@ function listenAtPort({ hostname, port }: NinepAddress & { transport: "tcp" }): 
     address: { transport: "tcp", hostname, port: listener.addr.port },
     accept: async () => {
       const connection = await acceptConnection(listener);
-      connection?.setNoDelay();
+      // On macOS, these fail if the client has reset the connection. The first read then ends it.
+      tryOrUndefined(() => connection?.setNoDelay());
       // The host of an idle client may have vanished. The system then closes the connection after some hours.
-      connection?.setKeepAlive();
+      tryOrUndefined(() => connection?.setKeepAlive());
       return connection;
     },
     [Symbol.dispose]: () => listener.close(),

@@ -162,3 +162,14 @@ Deno.test("doctor reports a server that cannot be reached", async () => {
     assert.match(stdout, /^problem {2}(server|bus) /);
   }
 });
+
+Deno.test("doctor names no file system when stat is that of BSD, whose -f takes a format", async () => {
+  using directory = healthyBus();
+  using programs = temporaryDirectory();
+  const stat = `#!/bin/sh\ngetopts f: option || exit 1\n[ "$option" = f ] && printf '%s\\n' "$OPTARG"\n`;
+  Deno.writeTextFileSync(`${programs.path}/stat`, stat, { mode: 0o755 });
+  const env = { PATH: `${programs.path}:${Deno.env.get("PATH")}` };
+  const { stdout } = await ollie(["doctor", directory.path], { env });
+  assert.match(stdout, /^ok +links /m);
+  assert.doesNotMatch(stdout, /^ok +disk /m);
+});

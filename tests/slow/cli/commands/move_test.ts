@@ -108,3 +108,10 @@ Deno.test("ollie move refuses stores that it cannot move, and creates nothing", 
   assert.equal((await ollie(["move", "sqlite:old.db", "sqlite:./old.db"], { cwd: path })).code, 1);
   assert.equal((await ollie(["events", "sqlite:old.db"], { cwd: path })).stdout.trim(), "x");
 });
+
+Deno.test("ollie move ignores the files that macOS adds to a directory", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  make(from, [nameAt(0), `._${nameAt(0)}`, ".DS_Store"]);
+  assert.equal(await succeed("move", from, to), `moved ${from}, with 1 event, to ${to}\n`);
+});
