@@ -34,14 +34,14 @@ jobs:
       - if: inputs.all
         run: .ci/run all
 
-  # The tests need the shell, the signals and the /proc of Linux. On other systems, this job only tries the executable.
+  # The slower tests need Linux. This job tries the executable, and on macOS the README's install and test commands.
   elsewhere:
     strategy:
       fail-fast: false
       matrix:
         os: [macos-15, windows-2025]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 15
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v6
         with:
@@ -51,3 +51,7 @@ jobs:
           deno-version: 2.9.6
       - run: deno task compile
       - run: deno run --allow-all tools/release/smoke.ts dist/ollie
+      - if: runner.os == 'macOS'
+        run: npx -y deno@2.9.6 task install && ~/.local/bin/ollie --version
+      - if: runner.os == 'macOS'
+        run: npx -y deno@2.9.6 task test

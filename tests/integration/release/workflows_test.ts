@@ -24,11 +24,13 @@ Deno.test("the workflows name the project's own tasks, programs and version of D
   const [newest] = find(read(".ci/run"), /^DENO=(\S+)$/gm);
   for (const name of NAMES) {
     const text = read(`.github/workflows/${name}`);
-    for (const task of find(text, /deno task (\S+)/g)) assert(Object.hasOwn(project.tasks, task), `${name}: ${task}`);
+    for (const task of find(text, /deno(?:@\S+)? task (\S+)/g)) {
+      assert(Object.hasOwn(project.tasks, task), `${name}: ${task}`);
+    }
     for (const path of find(text, /(\S+\.ts|\S+\.sh|\.ci\/run|\.\/\S+\.yml)\b/g)) {
       assert(exists(fileURLToPath(new URL(path, ROOT))), `${name}: ${path}`);
     }
-    for (const version of find(text, /deno-version: (\S+)/g)) assert.equal(version, newest, name);
+    for (const version of find(text, /deno(?:-version: |@)(\S+)/g)) assert.equal(version, newest, name);
   }
 });
 
