@@ -39,7 +39,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
-import { countWatchRestarts, IS_WATCH_RELIABLE } from "../../platform/files/watch_directory.ts";
+import { IS_WATCH_RELIABLE } from "../../platform/files/watch_directory.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError, suggestDiskRemedy } from "../../platform/sqlite/sqlite.ts";
@@ -98,7 +98,7 @@ export interface FollowerOptions extends Omit<ListingOptions, "signal"> {
   onError(error: unknown): void;
 }
 
-/** The cause of an update. A poll is repeated, so it may miss an event whose watch event was dropped. */
+/** The cause of an update. Outside Linux, a query lists a changed directory, and a poll does not. */
 type UpdatePurpose = "query" | "poll";
 
 /** Follows one directory. */
@@ -182,7 +182,7 @@ export class DirectoryFollower {
    * @throws {BusError} If the directory cannot be read.
    */
   update(purpose: UpdatePurpose = "query"): Promise<void> {
-    if (purpose === "query" && !IS_WATCH_RELIABLE) this.#needsListing = true;
+    if (purpose === "query" && !IS_WATCH_RELIABLE && this.#watcher !== undefined) this.#needsListing = true;
     this.#resume();
     return this.#updates.runShared("update", () => this.#updateWithRetries(this.#stop.signal));
   }
@@ -278,15 +278,8 @@ export class DirectoryFollower {
     }
   }
 
-  /** @param listedRestarts the number of restarts of the watch before the last listing */
-  async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher, listedRestarts: number): Promise<void> {
+  async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher): Promise<void> {
     for await (const batch of watcher.readBatches()) {
-      // No file may overtake one whose watch event a restart has dropped.
-      if (listedRestarts !== countWatchRestarts()) {
-        await pauseAfterListing("unwatched", estimateListingMs(index), watcher.signal);
-        listedRestarts = countWatchRestarts();
-        await rescanDirectory(index, { signal: watcher.signal });
-      }
       index.database.verify();
       const unindexed = new Set(index.filterUnindexed(batch.flatMap(({ name, stored }) => stored ? [] : name)));
       const newFiles: AddedFile[] = [];
@@ -316,7 +309,7 @@ export class DirectoryFollower {
   async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedVersion: string): Promise<void> {
     const { signal, missesRemovals } = watcher;
     // The duration of the first listing says little: it may have built the index, or have found it fresh.
-    for (let listingMs = estimateListingMs(index); !signal.aborted;) {
+    for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT; !signal.aborted;) {
       const rescanAt = realTime.now() + RESCAN_INTERVAL_MS;
       await pauseAfterListing("watched", listingMs, signal);
       if (IS_WATCH_RELIABLE) await watcher.waitUntilDropSuspected(Math.max(0, rescanAt - realTime.now()));
@@ -358,12 +351,13 @@ export class DirectoryFollower {
     checkFence(this.#bus.path);
     const watcher = this.#watcher;
     if (watcher !== undefined && !watcher.isWatching(directory)) watcher.close();
-    const needsListing = this.#needsListing;
-    this.#needsListing = false;
     try {
       if (watcher?.signal.aborted === false) await this.#confirmWatch(index, watcher, signal);
       if (watcher === undefined || watcher.signal.aborted) await this.#watchAndList(index, directory, signal);
-      else if (needsListing && !isIndexFresh(index)) await rescanDirectory(index, { signal });
+      if (this.#needsListing) {
+        this.#needsListing = false;
+        if (!isIndexFresh(index)) await rescanDirectory(index, { signal });
+      }
     } finally {
       // Other processes may add rows while this one is stalled.
       await this.#reportNewRows(index);
@@ -400,7 +394,6 @@ export class DirectoryFollower {
       ? tryOrUndefined(() => new DirectoryWatcher(`${this.#bus.path}/events`, directory, index.database.directory))
       : undefined;
     const { version } = readFreshness(this.#bus.path);
-    const restarts = countWatchRestarts();
     await refreshIndex(index, { ...this.#options, signal });
     if (watcher === undefined) return;
     const onError = (error: unknown) => {
@@ -409,7 +402,7 @@ export class DirectoryFollower {
       this.recoverOrReport(index, error);
     };
     this.#watcherLoops = Promise.all([
-      this.#runIndexLoop(index, watcher, restarts).catch(onError),
+      this.#runIndexLoop(index, watcher).catch(onError),
       this.#runRescanLoop(index, watcher, version).catch(onError),
     ]);
     await watcher.drain();
@@ -506,10 +499,6 @@ class RecentOwnEvents {
     if (event !== undefined) this.#bytes -= estimateQueuedBytes(event);
     this.#entries.delete(name);
   }
-}
-
-function estimateListingMs(index: EventIndex): number {
-  return index.readTotals().events * LISTING_MS_PER_EVENT;
 }
 
 /** Waits so long that listings take a bounded share of the time. */

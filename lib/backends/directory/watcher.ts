@@ -284,9 +284,11 @@ export class DirectoryWatcher {
 
   /** Watches some directories, or throws at once. The end of the watch closes the watcher. */
   #watch(directories: readonly string[]): { readonly ended: Promise<void>; readonly missesRemovals: boolean } {
-    const { events, paths } = watchDirectories(directories, this.signal);
+    const { watcher, paths } = watchDirectories(directories);
+    // A watch may have closed itself.
+    this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
     const read = async () => {
-      for await (const event of events) {
+      for await (const event of watcher) {
         // A new directory with the same name may get the same inode, but this watch does not follow it.
         if (event.kind === "remove" && paths.some((path) => event.paths.includes(path))) return;
         this.#handleWatchEvent(event);

@@ -11,22 +11,14 @@ import { isSharedDirectory } from "./regular_file.ts";
 /** Maximum bytes of a path on Linux. */
 const MAX_PATH_BYTES = 4095;
 
-/** Whether a watch reports each change, unless it shows that it has failed. Only inotify does. */
+/**
+ * Whether a watch event proves that the earlier ones have arrived. WORKAROUND(Deno 2.9.6): On macOS, the watches of a
+ * thread share one stream of FSEvents. Each watch that begins or ends restarts it, and drops the changes in flight.
+ */
 export const IS_WATCH_RELIABLE = system.build.os === "linux";
 
-let restarts = 0;
-
 /**
- * Returns a number that grows when the watches of this thread may have dropped changes. WORKAROUND(Deno 2.9.6): On
- * macOS, they share one stream of FSEvents. Each watch that begins or ends restarts it, and drops the changes in
- * flight.
- */
-export function countWatchRestarts(): number {
-  return IS_WATCH_RELIABLE ? 0 : restarts;
-}
-
-/**
- * Watches some directories, but not those in them, until the signal is aborted.
+ * Watches some directories, but not those in them.
  *
  * WORKAROUND(Deno 2.9.6): After each change of a file, Deno opens the file. If it is a named pipe, the thread that
  * watches waits for ever, and so does the whole process when it next begins or ends a watch. As a protection where
@@ -34,30 +26,18 @@ export function countWatchRestarts(): number {
  * the watch events are then too long to be opened. With such paths, a subscriber receives a third fewer events a
  * second. Deno also drops each watch event of a file that is gone, so such a watch reports no removals.
  *
- * @returns the watch events, and the paths of the directories in them
+ * @returns the watch, and the paths of the directories in its events
  * @throws {Deno.errors.NotFound} If a directory does not exist.
  * @throws {Error} If the system provides no watch.
  */
 export function watchDirectories(
   directories: readonly string[],
-  signal: AbortSignal,
-): { readonly events: AsyncIterable<Deno.FsEvent>; readonly paths: readonly string[] } {
+): { readonly watcher: Deno.FsWatcher; readonly paths: readonly string[] } {
   const paths = directories.map((path) => {
     const info = Deno.build.os === "linux" ? ignoreNotFound(() => Deno.statSync(path)) : undefined;
     return info !== undefined && isSharedDirectory(info) ? padToMaxLength(path) : path;
   });
-  restarts++;
-  const watcher = Deno.watchFs(paths, { recursive: false });
-  // A watch may have closed itself.
-  signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
-  async function* readEvents() {
-    try {
-      yield* watcher;
-    } finally {
-      restarts++;
-    }
-  }
-  return { events: IS_WATCH_RELIABLE ? watcher : readEvents(), paths };
+  return { watcher: Deno.watchFs(paths, { recursive: false }), paths };
 }
 
 /**
@@ -67,9 +47,10 @@ export function watchDirectories(
  */
 export function watchForChanges(path: string, onChange: () => void, signal: AbortSignal): void {
   if (!isDeno) return void loadNodeFs().watch(path, { signal }, onChange).on("error", () => {});
-  const { events } = watchDirectories([path], signal);
+  const { watcher } = watchDirectories([path]);
+  signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
   const read = async () => {
-    for await (const _ of events) onChange();
+    for await (const _ of watcher) onChange();
   };
   read().catch(() => {});
 }
