@@ -10,8 +10,8 @@ import {
   type Descriptor,
   type Descriptors,
   ENOENT,
+  ENOEXEC,
   type EnvironmentEntry,
-  isEmptyProgram,
   libc,
   openPipe,
   openWorkingDirectory,
@@ -19,7 +19,6 @@ import {
   SystemError,
 } from "./system.ts";
 
-const ENOEXEC = 8;
 const WNOHANG = 1;
 const POLLIN = 1;
 
@@ -88,10 +87,7 @@ export class ChildProcesses implements Disposable {
       return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
     } catch (error) {
       if (!(error instanceof SystemError)) throw error;
-      // A shell would run the empty file of an unfinished deployment, and report success.
-      if (error.number === ENOEXEC && isEmptyProgram(command[0], this.#directory)) {
-        throw new CommandError(`cannot run ${command[0]}: it is incomplete: the file is empty`, { cause: error });
-      }
+      // A shell would run the partial file of an unfinished deployment, and report success.
       if (error.number === ENOEXEC && this.#started.get(command[0]) === "directly") {
         throw new CommandError(`cannot run ${command[0]}: it is incomplete, or has lost its #! line`, { cause: error });
       }

@@ -64,14 +64,15 @@ for (const command of ["bin/job", "job"]) {
   }
 }
 
-Deno.test("a worker runs the first executable file of its name in PATH", async () => {
+Deno.test("a worker runs the first file of its name in PATH that can start", async () => {
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(
-    `mkdir -p folder/job plain first second
-    for name in plain first second; do echo "echo $name" > $name/job; done
-    chmod +x first/job second/job
+    `mkdir -p folder/job plain stale first second
+    for name in plain first second; do printf '#!/bin/sh\\necho %s\\n' $name > $name/job; done
+    echo '#!/missing' > stale/job
+    chmod +x stale/job first/job second/job
     ollie pub -d 1 ./bus n
-    PATH=missing:folder:plain:first:second:$PATH ollie work -g g --drain ./bus -- job`,
+    PATH=missing:folder:plain:stale:first:second:$PATH ollie work -g g --drain ./bus -- job`,
     { cwd: directory.path },
   );
   assert.equal(stdout, "first\n", stderr);
