@@ -7,8 +7,8 @@
 import type { Log } from "../../platform/runtime/callbacks.ts";
 import { compileFilter, compileFilters } from "./filter.ts";
 
-/** Matches a topic whose last segment has an id, and captures all before that id. */
-const ENDS_WITH_ID = /^(.*\.[^.:]+:)[^.]+$/;
+/** Matches a topic whose last segment has an id, and captures the text before its colon. */
+const ENDS_WITH_ID = /\.([^.:]+):[^.]+$/;
 
 /** Returns a function for each received topic. It warns once, when only a last `*` has matched a topic with an id. */
 export function createDottedIdCheck(filters: readonly string[], warn: Log): (topic: string) => void {
@@ -16,14 +16,15 @@ export function createDottedIdCheck(filters: readonly string[], warn: Log): (top
   const matchesOther = compileFilters(filters.filter((filter) => !filter.endsWith(".*")));
   return (topic) => {
     if (uncheckedFilters.length === 0) return;
-    const [, name] = ENDS_WITH_ID.exec(topic) ?? [];
-    if (name === undefined || matchesOther(topic) || matchesOther(`${topic}.x`)) return;
+    const [, segment] = ENDS_WITH_ID.exec(topic) ?? [];
+    if (segment === undefined || matchesOther(topic) || matchesOther(`${topic}.x`)) return;
     const filter = uncheckedFilters.find((filter) => compileFilter(filter)(topic));
     if (filter === undefined) return;
     uncheckedFilters = [];
+    const prefix = filter.slice(0, -1);
     warn(
-      `the filter ${filter} matches ${topic}, but skips each id with a dot, such as an e-mail address; ` +
-        `use ${filter.slice(0, -1)}> or ${name}*`,
+      `the filter "${filter}" matches ${topic}, but skips each id with a dot, such as an e-mail address; ` +
+        `use "${prefix}>" or "${prefix}${segment}:*"`,
     );
   };
 }

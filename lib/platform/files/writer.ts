@@ -342,7 +342,7 @@ export function createDirectories(userPath: string): void {
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & (SETGID_BIT | GROUP_BITS) : 0;
     const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
     const choosePermissions = (created: number) => ({ uid: owner, gid: null, mode: created | groupBits });
-    createDirectoryAtomically(path, 0o755 | groupBits & GROUP_BITS, choosePermissions);
+    createDirectoryAtomically(path, 0o755 | (groupBits & GROUP_BITS), choosePermissions);
   }
   // WORKAROUND(Deno 2.9.6): Deno lets a program create the parents of a directory that it may write to, but only
   // together with the directory.

@@ -43,7 +43,7 @@ export function formatConnectionRefusal(count: number): string {
 /** Time until `accept` is retried after an error, in milliseconds. */
 const ACCEPT_RETRY_DELAY_MS = 100;
 
-/** Number of times that `accept` fails with `EINVAL` between two delays. */
+/** Number of times that `accept` fails with `EINVAL` in a row before a delay. */
 const INVALID_ACCEPTS_PER_DELAY = 256;
 
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
@@ -85,6 +85,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
       }
       const connection = await acceptor.accept();
       if (connection === undefined) return;
+      invalidCount = 0;
       if (ensureCapacity()) {
         acceptor.serve(connection);
       } else {

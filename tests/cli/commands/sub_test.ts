@@ -179,6 +179,10 @@ for (const command of ["sub --all -e 'order.*' ./bus", "work -g g -e 'order.*' -
     await createBus(`${directory.path}/bus`, topics.map((topic) => [topic, "book"]));
     const { code, stdout, stderr } = await shell(`ollie ${command}`, { cwd: directory.path });
     assert.deepEqual([code, stdout], [0, "book\nbook\n"], stderr);
-    assert.equal(stderr.match(/skips each id with a dot.*; use order\.> or order\.placed:\*$/gm)?.length, 1, stderr);
+    assert.equal(
+      stderr.match(/skips each id with a dot.*; use "order\.>" or "order\.placed:\*"$/gm)?.length,
+      1,
+      stderr,
+    );
   });
 }

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { createDottedIdCheck } from "../../../lib/core/filter/dotted_ids.ts";
 
 const CASES: [filters: string[], topic: string, advice: string | undefined][] = [
-  [["order.*"], "order.placed:7", "use order.> or order.placed:*"],
-  [["a", "*.*"], "order.placed:7", "use *.> or order.placed:*"],
+  [["order.*"], "order.placed:7", 'use "order.>" or "order.placed:*"'],
+  [["a", "*.*"], "order.placed:7", 'use "*.>" or "*.placed:*"'],
   [["order.*"], "order.placed", undefined],
   [["order.>"], "order.placed:7", undefined],
   [["order.placed:*"], "order.placed:7", undefined],

@@ -244,15 +244,15 @@ export function testTypedBus(route: Route): void {
   });
 
   test("a worker warns once when only a last * has matched an id", async (bus) => {
-    using errors = captureConsole("error");
+    using warnings = captureConsole("warn");
     for (const name of ["order.placed:7", "order.placed:8", "order.placed:ann@example.com"]) await bus.publish(name);
     const ids: string[] = [];
     await bus.work("g", "order.*", ({ name }) => void ids.push(name.id)).drain();
     assert.deepEqual(ids, ["7", "8"]);
-    assert.equal(errors.messages.length, 1);
+    assert.equal(warnings.messages.length, 1);
     assert.match(
-      errors.messages[0],
-      /the filter order\.\* matches order\.placed:7, .*; use order\.> or order\.placed:\*$/,
+      warnings.messages[0],
+      /the filter "order\.\*" matches order\.placed:7, .*; use "order\.>" or "order\.placed:\*"$/,
     );
   });
 
