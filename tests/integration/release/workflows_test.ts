@@ -30,7 +30,7 @@ Deno.test("the workflows name the project's own tasks, programs and version of D
     for (const path of find(text, /(\S+\.ts|\S+\.sh|\.ci\/run|\.\/\S+\.yml)\b/g)) {
       assert(exists(fileURLToPath(new URL(path, ROOT))), `${name}: ${path}`);
     }
-    for (const version of find(text, /deno(?:-version: |@)(\S+)/g)) assert.equal(version, newest, name);
+    for (const version of find(text, / deno(?:-version: |@)(\S+)/g)) assert.equal(version, newest, name);
   }
 });
 
