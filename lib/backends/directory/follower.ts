@@ -182,7 +182,8 @@ export class DirectoryFollower {
    * @throws {BusError} If the directory cannot be read.
    */
   update(purpose: UpdatePurpose = "query"): Promise<void> {
-    if (purpose === "query" && !IS_WATCH_RELIABLE && this.#watcher !== undefined) this.#needsListing = true;
+    // Without an open watch, the update lists a changed directory anyway.
+    if (purpose === "query" && !IS_WATCH_RELIABLE && this.#watcher?.signal.aborted === false) this.#needsListing = true;
     this.#resume();
     return this.#updates.runShared("update", () => this.#updateWithRetries(this.#stop.signal));
   }
