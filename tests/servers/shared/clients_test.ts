@@ -167,7 +167,8 @@ Deno.test("a replay, a stream and a poll that have not reached the end of the bu
   await using servers = await serveAll("sqlite:");
   const published = [];
   for (let count = 0; count < 40; count++) published.push(await servers.bus.publish("camera.frame", LARGE));
-  for (let count = 0; count < 40; count++) await servers.bus.publish("photo", LARGE);
+  // ntfy cuts each message to 4 KB, so it takes many to fill the buffers.
+  await servers.bus.raw.publishBatch(Array(5000).fill({ topic: "photo", payload: "x".repeat(4096) }));
   using socket = await RawWebSocket.connect(servers.port);
   await socket.say({ type: "__subscribe", payload: { topic: "camera.*", replay: "all" } });
   const { body } = await fetch(`${servers.hub}/sub/*.frame?replay=all`);
