@@ -40,6 +40,14 @@ async function publishHistory(bus: RawBus, topic: string): Promise<Published[]> 
   return history;
 }
 
+/** Also waits until the events have arrived. A subscription from now may get those that are still on their way. */
+async function publishAndAwaitHistory(bus: RawBus, topic: string): Promise<Published[]> {
+  await using events = await awaitReady(bus.subscribe(`${topic}.*`));
+  const history = await publishHistory(bus, topic);
+  await take(events, history.length);
+  return history;
+}
+
 /** Returns the payloads of all events until the subscription ends. */
 async function readAllTexts(bus: RawBus, filter: string, options: RawSubscribeOptions): Promise<string> {
   await using events = bus.subscribe(filter, options);
@@ -91,10 +99,10 @@ function createLiveCase({ from, events, isMoving = false }: Period): Case {
 }
 
 /** Returns a case that resumes at the position where the subscription begins, and at the one after each event. */
-function createResumeCase({ from, events }: Period): Case {
+function createResumeCase({ from, events }: Period, publish = publishHistory): Case {
   return async (bus, topic) => {
     const filter = `${topic}.*`;
-    const start = from(await publishHistory(bus, topic));
+    const start = from(await publish(bus, topic));
     await using subscription = bus.subscribe(filter, { ...REJECT_ON_LOSS, from: start, resumable: true });
     await subscription.ready;
     const positions = [subscription.position];
@@ -120,7 +128,7 @@ const CASES: Readonly<Record<string, Case>> = {
     [`${period.name}, then live events`, createLiveCase(period)],
     [`${period.name}, resumed at each position`, createResumeCase(period)],
   ])),
-  "from now, resumed at each position": createResumeCase({ from: () => "now", events: "" }),
+  "from now, resumed at each position": createResumeCase({ from: () => "now", events: "" }, publishAndAwaitHistory),
   "from the start, until before an event": createBoundedCase(
     { from: () => "start", events: "1 2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
