@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
-import { needsLinux } from "../../../support/linux.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -13,7 +12,10 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 class Handlers implements AsyncDisposable {
   readonly #directory = temporaryDirectory();
   readonly path = this.#directory.path;
-  readonly bus = new DirectoryBus(`${this.path}/bus`);
+  /** A test exposes `path` to other users. Without Landlock, root would refuse a bus in it. */
+  readonly #busDirectory = temporaryDirectory();
+  readonly #busPath = `${this.#busDirectory.path}/bus`;
+  readonly bus = new DirectoryBus(this.#busPath);
   #running: Running | undefined;
 
   constructor() {
@@ -21,7 +23,7 @@ class Handlers implements AsyncDisposable {
   }
 
   get running(): Running {
-    return this.#running ??= new Running([...OLLIE, "work", "--handlers", `${this.path}/handlers`, `${this.path}/bus`]);
+    return this.#running ??= new Running([...OLLIE, "work", "--handlers", `${this.path}/handlers`, this.#busPath]);
   }
 
   /** Moves a complete file into its place, so that ollie never reads a part of it. */
@@ -36,6 +38,7 @@ class Handlers implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#running?.[Symbol.asyncDispose]();
     await this.bus.close();
+    this.#busDirectory[Symbol.dispose]();
     this.#directory[Symbol.dispose]();
   }
 }
@@ -90,21 +93,18 @@ Deno.test("a file that others could change, or that has no options, is not run a
   assert.equal(await handlers.running.stderr.next(), `ollie work: ${good} works on the group g`);
 });
 
-Deno.test(
-  needsLinux("Landlock", "ollie work runs no file from a directory that others could change or replace"),
-  async () => {
-    for (const [where, mode] of [["/handlers", 0o1777], ["", 0o777]] as const) {
-      await using handlers = new Handlers();
-      handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
-      Deno.chmodSync(`${handlers.path}${where}`, mode);
-      const line = await handlers.running.stderr.next() ?? "";
-      const message = `other users can change ${handlers.path}${where};`;
-      assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
-      Deno.chmodSync(`${handlers.path}${where}`, 0o755);
-      assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
-    }
-  },
-);
+Deno.test("ollie work runs no file from a directory that others could change or replace", async () => {
+  for (const [where, mode] of [["/handlers", 0o1777], ["", 0o777]] as const) {
+    await using handlers = new Handlers();
+    handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
+    Deno.chmodSync(`${handlers.path}${where}`, mode);
+    const line = await handlers.running.stderr.next() ?? "";
+    const message = `other users can change ${handlers.path}${where};`;
+    assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
+    Deno.chmodSync(`${handlers.path}${where}`, 0o755);
+    assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
+  }
+});
 
 Deno.test("ollie work refuses handlers that the server of a bus could write", async () => {
   using directory = temporaryDirectory();
