@@ -13,6 +13,7 @@ import { sleep } from "../../platform/async/timers.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorMessage, isWriteRefused } from "../../platform/runtime/errors.ts";
 import { realTime } from "../../platform/time/clock.ts";
+import type { ExpiryCheck } from "./retention/pruning.ts";
 import type { RetentionLoop, RetentionTarget } from "./retention/retention.ts";
 import type { Schedules } from "./schedules.ts";
 
@@ -138,6 +139,7 @@ export class StoreUpkeep implements Upkeep {
   /** Removes the expired events now and then. Until there is one, it opens nothing for that. */
   async #sweepExpired(signal: AbortSignal): Promise<void> {
     let target: RetentionTarget | undefined;
+    let expiryCheck: ExpiryCheck | undefined;
     let lastWarning: string | undefined;
     for (;;) {
       await sleep(Math.max(0, this.#nextCheckAt - realTime.now()), signal, { ref: false });
@@ -149,7 +151,7 @@ export class StoreUpkeep implements Upkeep {
       try {
         if (hasExpired && !signal.aborted) {
           target ??= await this.#host.loadTarget();
-          await target.prune([], { isQuick: true, signal });
+          ({ expiryCheck } = await target.prune([], { isQuick: true, signal, expiryCheck }));
         }
         lastWarning = undefined;
       } catch (error) {

@@ -6,6 +6,7 @@ import { DirectoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.
 import { DatabaseTable } from "../../../lib/backends/sqlite/schema.ts";
 import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { EventTable, LOG_SCHEMA } from "../../../lib/backends/store/event_table.ts";
+import { findTopicId } from "../../../lib/backends/store/topic_names.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { needsLinux } from "../../support/linux.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -23,16 +24,16 @@ function countReadBytes(): number {
 /** Returns the bytes that the pages of a resume read, after other subscribers have resumed at the same position. */
 async function measureResume(bus: RawBus, after: string): Promise<number> {
   let bytes = 0;
-  const { readPage } = EventTable.prototype;
-  function readCountedPage(this: EventTable, ...args: Parameters<typeof readPage>) {
+  const { searchPage } = EventTable.prototype;
+  function* readCountedPage(this: EventTable, ...args: Parameters<typeof searchPage>) {
     // With an empty cache, SQLite reads each page that it visits.
     this.database.exec("PRAGMA shrink_memory");
     const before = countReadBytes();
-    const rows = readPage.apply(this, args);
+    const rows = yield* searchPage.apply(this, args);
     bytes += countReadBytes() - before;
     return rows;
   }
-  const measured = mock.method(EventTable.prototype, "readPage", readCountedPage);
+  const measured = mock.method(EventTable.prototype, "searchPage", readCountedPage);
   try {
     for (let resumes = 0; resumes < 10; resumes++) {
       bytes = 0;
@@ -156,7 +157,7 @@ testSharedLists("give a new topic no event of the deleted one whose id it takes"
   other.removeEvents("a");
   other.database.transaction(() => other.deleteTopics([2], 3002));
   other.append("b");
-  assert.equal(own.findTopicName(2), "b");
+  assert.equal(findTopicId(own.database, "b"), 2);
   assert.deepEqual(own.search("b"), [-3001, 3003]);
 });
 

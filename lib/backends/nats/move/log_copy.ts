@@ -5,7 +5,8 @@
  * @module
  */
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
-import { type EventTable, type Row, runToEnd } from "../../store/event_table.ts";
+import type { EventTable, Row } from "../../store/event_table.ts";
+import { runToEnd } from "../../store/steps.ts";
 import { parseEventId } from "../event_id.ts";
 import { ORIGINAL_HEADER, TIME_HEADER } from "../headers.ts";
 import type { NatsPublisher } from "../publisher.ts";

@@ -202,8 +202,9 @@ export class RetentionLoop {
     this.#arrivals.reset();
     const [last, startedAt] = [this.#lastRun, realTime.now()];
     const deadline = startedAt + this.#spreadMs;
-    const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
+    const { removed, rules, scanMs, hasUnread, fullQuotas, expiryCheck } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
+      expiryCheck: removesOrphans ? undefined : last?.expiryCheck,
       deadline,
       signal: this.#stop.signal,
       listReaders: this.#listReaders,
@@ -213,7 +214,7 @@ export class RetentionLoop {
         }
       },
     });
-    this.#lastRun = { removed, rules, scanMs, hasUnread, fullQuotas, startedAt };
+    this.#lastRun = { removed, rules, scanMs, hasUnread, fullQuotas, expiryCheck, startedAt };
     const isFull = fullQuotas.length > 0;
     // Readers and workers make room without new events.
     this.#heldSince = removed.unfinished > 0 ? this.#heldSince ?? startedAt : undefined;

@@ -1,0 +1,58 @@
+/**
+ * Queries that run in steps, so that a server can serve its other clients in between. A step ends after a count of rows
+ * or names, so the steps of a query are the same on each machine.
+ *
+ * @module
+ */
+
+/** A query that yields after each step. Other processes may commit between two steps, unless it runs in a snapshot. */
+export type Steps<Result> = Generator<undefined, Result>;
+
+/** Number of rows, or of topics, in a long step. It takes about half a millisecond. No result depends on this. */
+export const STEP_SIZE = 256;
+
+/** Number of short steps that take as long as a long one. A short step is one statement that reads few rows. */
+const SHORT_STEPS_PER_LONG = 32;
+
+/** Ends a long step. It counts as several, so that a caller can bound its work by the number of steps. */
+export function* endLongStep(): Steps<void> {
+  for (let count = 0; count < SHORT_STEPS_PER_LONG; count++) yield;
+}
+
+/** Yields a list in parts for one long step each. */
+export function* splitIntoSteps<Item>(items: Iterable<Item>): Generator<Item[]> {
+  let part: Item[] = [];
+  for (const item of items) {
+    if (part.push(item) < STEP_SIZE) continue;
+    yield part;
+    part = [];
+  }
+  if (part.length > 0) yield part;
+}
+
+/** Runs a query without pauses. */
+export function runToEnd<Result>(query: Steps<Result>): Result {
+  for (;;) {
+    const step = query.next();
+    if (step.done) return step.value;
+  }
+}
+
+/** Runs a query for the time of some long steps. Returns `undefined` if it has not ended; it can then go on. */
+export function runBriefly<Result>(query: Steps<Result>, longSteps: number): Result | undefined {
+  for (let count = 0; count < longSteps * SHORT_STEPS_PER_LONG; count++) {
+    const step = query.next();
+    if (step.done) return step.value;
+  }
+}
+
+/** Runs two queries in turn, and returns the result of the one that ends first. That takes twice its time at most. */
+export function* race<First, Second>(first: Steps<First>, second: Steps<Second>): Steps<First | Second> {
+  for (;;) {
+    for (const query of [first, second]) {
+      const step = query.next();
+      if (step.done) return step.value;
+      yield;
+    }
+  }
+}
