@@ -6,6 +6,7 @@ import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { steppedClock, TurnCounter } from "../../support/turns.ts";
 
 const IDS = 1500;
 
@@ -34,7 +35,7 @@ for (const scheme of ["sqlite", "dir"]) {
   Deno.test(`requests to a ${scheme}: bus with many topics read few rows`, async (t) => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${scheme}:${directory.path}/bus`, { sync: false });
-    const read = (filter: string, from: RawSubscribeOptions["from"]) =>
+    const read = (filter: string | string[], from: RawSubscribeOptions["from"]) =>
       Array.fromAsync(bus.subscribe(filter, { from, until: "now" }), ({ topic }) => topic);
     const first = await bus.publish("import:first", "kept", { headers: { retain: "true" } });
     await publishMany(bus, IDS, (n) => `import:${n}`);
@@ -52,6 +53,10 @@ for (const scheme of ["sqlite", "dir"]) {
       "a filter without a prefix",
       () => assertCheap(() => read("*.*.status", "start"), ["door.1.status", "door.2.status"]),
     );
+    await t.step("a thousand filters", () => {
+      const filters = Array.from({ length: 1000 }, (_, n) => `door.*.status${n || ""}`);
+      return assertCheap(() => read(filters, "start"), ["door.1.status", "door.2.status"]);
+    });
     await t.step("retained events", () => assertCheap(() => read("import:*", "retained"), ["import:first"]));
     await t.step(
       "the counts of one topic",
@@ -82,6 +87,12 @@ for (const scheme of ["sqlite", "dir"]) {
         (await callOllie(["9p", "-a", served.addresses[0], "read", `topics/${name}`])).stdout;
       await assertCheap(() => Promise.all(["import:first", "import:*", ".git"].map(cat)), ["kept", "", ""]);
     });
+    await t.step("two rules by topic with nothing to remove", async () => {
+      for (const limit of [{ keep: 100_000 }, { olderThanMs: 86_400_000, keepLatest: true }]) {
+        const rules = [{ filter: "door.>", ...limit }, limit];
+        await assertCheap(async () => (await bus.prune?.({ rules }))?.events, 0);
+      }
+    });
     await t.step("keep-latest with nothing to remove", async () => {
       const prune = async (olderThanMs: number) => (await bus.prune?.({ olderThanMs, keepLatest: true }))?.events;
       await assertCheap(() => prune(86_400_000), 0);
@@ -101,4 +112,42 @@ Deno.test("a wildcard reads no events of the topics below its segment", async ()
   await publishMany(bus, IDS, (n) => n === 0 ? "session.count" : `session.${n}.state`);
   const events = () => bus.subscribe("session.*", { from: { last: 2 }, until: "now" });
   await assertCheap(() => Array.fromAsync(events(), ({ topic }) => topic), ["session.count"]);
+});
+
+/** Records the length of the texts that SQLite returns in each turn of the event loop, while a request runs. */
+async function measureTurns(request: () => Promise<unknown>): Promise<number[]> {
+  const counter = new TurnCounter();
+  const lengths: number[] = [];
+  const { all } = Sqlite.prototype;
+  using _clock = steppedClock(0.1);
+  using _all = replaceMethod(Sqlite.prototype, "all", function <Row>(this: Sqlite, ...query: Parameters<typeof all>) {
+    const rows = (all<Row>).apply(this, query);
+    counter.count();
+    const turn = counter.turns.length - 1;
+    lengths[turn] = (lengths[turn] ?? 0) + rows.flat().filter((value) => typeof value === "string").join().length;
+    return rows;
+  });
+  await request();
+  return lengths;
+}
+
+Deno.test("a search with 100 wildcards pauses, and reads no more than one with 20", async (t) => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  const options = { headers: { retain: "true" } };
+  await bus.publishBatch(
+    Array.from({ length: 10_000 }, (_, n) => ({ topic: `a.${n}.message`, payload: "x", options })),
+  );
+  const sum = (lengths: number[]) => lengths.reduce((a, b) => a + b);
+  for (const from of ["start", "latest", "retained", { last: 10 }] as const) {
+    await t.step(JSON.stringify(from), async () => {
+      const search = (length: number) => {
+        const filters = Array.from({ length }, (_, n) => `a.*.state${n}`);
+        return measureTurns(() => Array.fromAsync(bus.subscribe(filters, { from, until: "now" })));
+      };
+      const [few, many] = [await search(20), await search(100)];
+      assert(sum(many) < 1.1 * sum(few));
+      assert(Math.max(...many) < sum(many) / 4, `one turn has read ${Math.max(...many)} of ${sum(many)} characters`);
+    });
+  }
 });

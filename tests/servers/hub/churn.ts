@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { compileFilter, type RawBus } from "../../../lib/backends/mod.ts";
 import { within } from "../../support/deadline.ts";
+import { randomNumbers } from "../../support/random.ts";
 import type { Heard, RawWebSocket } from "./raw_websocket.ts";
 
 /** Every client subscribes to it, so that it hears how far the events have come. */
@@ -18,15 +19,6 @@ const TOPICS = [
 
 /** Most of them overlap. */
 const FILTERS = [...TOPICS.slice(0, -1), ">", "*", "a.*", "*.b", "a.>", "name:*", "*.*", "long.*", "none"];
-
-/** Returns numbers from 0 to a limit, which is excluded. The same seed gives the same numbers. */
-function randomNumbers(seed: number): (limit: number) => number {
-  let state = seed;
-  return (limit) => {
-    state = state * 48_271 % 2_147_483_647;
-    return state % limit;
-  };
-}
 
 /** Publishes numbers from 0 on, on random topics. */
 export class ChurnPublisher {

@@ -46,13 +46,30 @@ for (const [kind, length] of [["sqlite:", 20_000], ["", 1200], ["mem:", 1200]] a
 
 Deno.test("a new filter begins after the passed events, also if they resemble those of the group", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { log() {} });
-  const old = await awaitReady(bus.work("g", "a.*"));
-  await publishMany(bus, 1100, (id) => `a.b.c:${id}`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false, log() {} });
+  const old = await awaitReady(bus.work("g", "a.*.c:*"));
+  await publishMany(bus, 4200, (id) => `a.b.b.c:${id}`);
   await old.return();
   await using jobs = await awaitReady(bus.work("g", "a.>"));
-  await bus.publish("a.b.c:0", "new");
+  await bus.publish("a.b.b.c:0", "new");
   assert.equal((await takeJob(jobs)).text(), "new");
+});
+
+Deno.test("a claim passes a limited number of events when its topics take long to find", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await bus.publishBatch(Array.from({ length: 50_000 }, (_, id) => ({ topic: `a.${id}.other`, payload: "" })));
+  await bus.publish("a.last", "last");
+  const statements = new Map<number, number>();
+  const { all } = Sqlite.prototype;
+  using _ = replaceMethod(Sqlite.prototype, "all", function <Row>(this: Sqlite, ...query: Parameters<typeof all>) {
+    if (this.isWriting) statements.set(this.transactionCount, (statements.get(this.transactionCount) ?? 0) + 1);
+    return (all<Row>).apply(this, query);
+  });
+  await using jobs = bus.work("g", "a.*");
+  assert.equal((await takeJob(jobs)).text(), "last");
+  const longest = Math.max(...statements.values());
+  assert(longest < 250, `a transaction has ${longest} statements`);
 });
 
 /** Opens a bus whose group has 1,500 jobs as rows, and no worker. The last ten have the topic `a.kept:ann`. */
