@@ -125,6 +125,9 @@ export function mayBeRefusedName(error: unknown): boolean {
 
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
 export function isNameInUse(busPath: string, name: string): boolean {
+  // Most names are in `events/`, and a missing file costs ten times as much as a present one.
+  if (statEvent(busPath, name) !== undefined) return true;
+  // The publisher may rename the file at any moment. So `events/` must also be checked after `tmp/`.
   return (lstatIfExists(`${busPath}/tmp/${name}`) ?? statEvent(busPath, name)) !== undefined;
 }
 

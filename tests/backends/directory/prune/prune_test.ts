@@ -3,6 +3,7 @@ import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import { BusError } from "../../../../mod.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
 import { shiftArrivals } from "../scripted_watch.ts";
@@ -121,6 +122,38 @@ Deno.test("prune removes the record of an event's buses, also if the event was r
   assert.deepEqual((await pruneDirectory(path, {})).orphans, 0);
   assert.deepEqual(ways(), ids.slice(2));
 });
+
+Deno.test("prune looks for no missing file to keep the headers of a stored event", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  const { id } = await bus.publish("n", "", { headers: { by: "ann" } });
+  const { lstatSync } = Deno;
+  const paths: string[] = [];
+  using _ = replaceMethod(Deno, "lstatSync", (path) => (paths.push(`${path}`), lstatSync(path)));
+  await pruneDirectory(directory.path, {});
+  const wasChecked = (parent: string) => paths.some((path) => path.endsWith(`/${parent}/${id}`));
+  assert.deepEqual([wasChecked("events"), wasChecked("tmp")], [true, false]);
+});
+
+for (const checks of [1, 2, 3]) {
+  Deno.test(`prune keeps the old headers of an event that is renamed into place before check ${checks}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await using bus = new DirectoryBus(path, { sync: false });
+    const { id } = await bus.publish("n", "", { headers: { by: "ann" } });
+    Deno.renameSync(`${path}/events/${id}`, `${path}/tmp/${id}`);
+    using _age = shiftArrivals(() => -2 * HOUR_MS);
+    const { lstatSync } = Deno;
+    // The first check of this name is that of the age of its file in `tmp/`.
+    let count = -1;
+    using _rename = replaceMethod(Deno, "lstatSync", (file) => {
+      if (`${file}`.endsWith(id) && ++count === checks) Deno.renameSync(`${path}/tmp/${id}`, `${path}/events/${id}`);
+      return lstatSync(file);
+    });
+    await pruneDirectory(path, {});
+    assert.deepEqual(Array.from(Deno.readDirSync(`${path}/headers`), ({ name }) => name), [id]);
+  });
+}
 
 Deno.test("prune fails without creating anything if the directory is not a bus", async () => {
   using directory = temporaryDirectory();
