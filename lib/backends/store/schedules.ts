@@ -236,9 +236,12 @@ export class Schedules implements DelayedEvents {
       ? misdated
       : selectReadable(sql, unreadable, `AND due <= ? ORDER BY due LIMIT ${DUE_BATCH.events}`, latestDue);
     const plans = new Map<string, Plan>();
+    const timesCache: TimesCache = new Map();
     for (const row of rows) {
+      // The first plan for an expression takes milliseconds.
+      if (isTimeSliceOver()) await yieldToEventLoop();
       try {
-        plans.set(row.id, await planOccurrence(row, nowMs));
+        plans.set(row.id, await planOccurrence(row, nowMs, timesCache));
       } catch (error) {
         unreadable.set(row.id, createUnreadableScheduleError(row.id, host.name, error));
       }
@@ -284,14 +287,34 @@ interface Plan {
   readonly dueAt?: number;
 }
 
+/** The occurrences of an expression in a zone. */
+type Times = Pick<CronSchedule, "next">;
+
+/** The times of one batch, by zone and expression. */
+type TimesCache = Map<string, Times>;
+
+/** Returns times that compute each occurrence once. After a downtime, all schedules search for the same ones. */
+function memoizeTimes(times: Times): Times {
+  const occurrences = new Map<number, number>();
+  return {
+    next(after) {
+      const occurrence = occurrences.get(after) ?? times.next(after);
+      occurrences.set(after, occurrence);
+      return occurrence;
+    },
+  };
+}
+
 /** Plans the next step of a schedule that is due or misdated. One event stands for all missed occurrences. */
-async function planOccurrence(row: ScheduleRow, now: number): Promise<Plan> {
+async function planOccurrence(row: ScheduleRow, now: number, cache: TimesCache): Promise<Plan> {
   const { version, topic, since } = row;
   // Another program may have written the row.
   checkTopic(topic);
   const due = parseEpochMs(row.due);
   if (row.cron === null) return { advance: { version, since }, dueAt: due };
-  const times = await loadCronSchedule(topic, { cron: row.cron, timeZone: row.zone });
+  const key = `${row.zone} ${row.cron}`;
+  const times = cache.get(key) ?? memoizeTimes(await loadCronSchedule(topic, { cron: row.cron, timeZone: row.zone }));
+  cache.set(key, times);
   const moveTo = (last: number, from: number) => ({
     version,
     since,
@@ -306,7 +329,7 @@ async function planOccurrence(row: ScheduleRow, now: number): Promise<Plan> {
 }
 
 /** Returns the last occurrence up to a time, by bisection from a known one. */
-export function findLastOccurrence(times: CronSchedule, known: number, now: number): number {
+export function findLastOccurrence(times: Times, known: number, now: number): number {
   let [last, end] = [known, now];
   while (times.next(last) <= now) {
     const middle = Math.floor((last + end) / 2);
