@@ -11,7 +11,7 @@
  * @module
  */
 import { hasPassed } from "../../../core/event/headers.ts";
-import { compileFilter } from "../../../core/filter/filter.ts";
+import { compileFilter, FilterTree } from "../../../core/filter/filter.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -19,7 +19,7 @@ import type { EventTable, Row } from "../event_table.ts";
 import { formatPosition, locatePosition, type Offset, parsePosition } from "../log.ts";
 import { addJobs } from "./backlog.ts";
 import type { GroupCursor } from "./group_host.ts";
-import { listGroups } from "./job_tables.ts";
+import { findGroup, listGroups } from "./job_tables.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_OFFSETS = 100;
@@ -132,31 +132,64 @@ const FIND_STATE = `SELECT coalesce((SELECT state FROM jobs WHERE name = ?1 AND 
  * @param table the event table of the groups' bus
  */
 export function compileHolds(sql: Sqlite, table: EventTable): HoldFinder {
-  // Read the positions first. An event that becomes a job meanwhile is after them.
-  const groups = listGroups(sql).map((group) => {
-    const position = new GroupPosition(table, group, sql === table.database);
-    const dead: Hold = { group: group.name, state: "dead" };
-    const pending: Hold = { group: group.name, state: group.paused ? "paused" : "waiting" };
-    return { name: group.name, isSelected: compileSelector(group), position, dead, pending };
-  });
-  return ({ id, topic = "" }) => {
-    let hold: Hold | undefined;
-    for (const { name, isSelected, position, dead, pending } of groups) {
-      if (!isSelected(topic)) continue;
-      const [[state]] = sql.allArrays<[string | null]>(FIND_STATE, name, id);
-      if (state === "dead") return dead;
-      const isFinished = state === null ? position.hasPassed(id) : ["done", "cancelled", "expired"].includes(state);
-      if (!isFinished) hold ??= pending;
+  const tree = loadGroupTree(sql);
+  const finders = new Map<string, HoldFinder>();
+  return (row) => {
+    let firstHold: Hold | undefined;
+    for (const name of [...tree.match(row.topic ?? "")].sort()) {
+      const findHold = finders.get(name) ?? compileGroupHolds(sql, table, name);
+      finders.set(name, findHold);
+      const hold = findHold(row);
+      if (hold?.state === "dead") return hold;
+      firstHold ??= hold;
     }
-    return hold;
+    return firstHold;
   };
+}
+
+function compileGroupHolds(sql: Sqlite, table: EventTable, name: string): HoldFinder {
+  // Read the position before the jobs. An event that becomes a job meanwhile is after it.
+  const group = findGroup(sql, name);
+  if (group === undefined) return () => undefined;
+  const position = new GroupPosition(table, group, sql === table.database);
+  const isSelected = compileSelector(group);
+  const dead: Hold = { group: name, state: "dead" };
+  const pending: Hold = { group: name, state: group.paused ? "paused" : "waiting" };
+  return ({ id, topic = "" }) => {
+    if (!isSelected(topic)) return undefined;
+    const [[state]] = sql.allArrays<[string | null]>(FIND_STATE, name, id);
+    if (state === "dead") return dead;
+    const isFinished = state === null ? position.hasPassed(id) : ["done", "cancelled", "expired"].includes(state);
+    return isFinished ? undefined : pending;
+  };
+}
+
+/** The last tree of each database, with the definitions that it was built from. */
+const groupTrees = new WeakMap<Sqlite, { readonly definitions: string | null; readonly tree: FilterTree<string> }>();
+
+/** Returns the names of the groups by their current filters. Prune asks for each batch, and they rarely change. */
+function loadGroupTree(sql: Sqlite): FilterTree<string> {
+  return sql.withSnapshot(() => {
+    const [[definitions]] = sql.allArrays<[string | null]>("SELECT group_concat(name || definition) FROM groups");
+    const last = groupTrees.get(sql);
+    if (last?.definitions === definitions) return last.tree;
+    const tree = new FilterTree<string>();
+    for (const { name, filters } of listGroups(sql)) {
+      for (const filter of filters) tree.add(filter, name);
+    }
+    groupTrees.set(sql, { definitions, tree });
+    return tree;
+  });
 }
 
 /** Makes jobs of the expired ones among some events that prune is about to remove. Call it in a transaction. */
 export function addExpiredJobs(sql: Sqlite, table: EventTable, rows: readonly Row[]): void {
   const events = rows.filter(({ expires }) => hasPassed(expires))
     .map((row) => ({ ...row, topic: row.topic ?? "", time: table.ids.parseTime(row.id) }));
-  for (const group of events.length > 0 ? listGroups(sql) : []) {
+  if (events.length === 0) return;
+  const tree = loadGroupTree(sql);
+  const names = new Set(events.flatMap(({ topic }) => [...tree.match(topic)]));
+  for (const group of [...names].flatMap((name) => findGroup(sql, name) ?? [])) {
     const position = new GroupPosition(table, group, sql === table.database);
     addJobs(sql, group, events.filter(({ id }) => !position.hasPassed(id)));
   }

@@ -1,8 +1,10 @@
-/** Prune on a directory that has work groups. */
+/** Prune on a bus that has work groups. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { mock } from "node:test";
+import { DirectoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { captureConsole } from "../../../support/console.ts";
-import { pruneDirectory } from "../../../support/prune.ts";
+import { pruneDatabase, pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { databasePath } from "./database.ts";
 
@@ -89,3 +91,56 @@ Deno.test("a work group warns of removed events only when they match its filters
     `${directory.path}: events up to ${ids[0]} were removed before the group sensor took them`,
   ]);
 });
+
+async function joinAndLeave(bus: RawBus, group: string, filter: string): Promise<void> {
+  await using jobs = bus.work(group, filter);
+  await jobs.ready;
+}
+
+/** Enough events for three batches of a SQLite bus. */
+const EVENTS = 8200;
+
+Deno.test("prune does not read the groups again for each batch of events that they do not select", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  await using bus = new SqliteBus(path, { sync: false });
+  await Promise.all(Array.from({ length: 10 }, (_, id) => joinAndLeave(bus, `g${id}`, `mail:${id}`)));
+  await Promise.all(Array.from({ length: EVENTS }, (_, id) => bus.publish("seen", "", id < 10 ? { ttlMs: 1 } : {})));
+  const { mock: queries } = mock.method(Sqlite.prototype, "all");
+  const { events } = await pruneDatabase(path, { keep: 0 }).finally(() => queries.restore());
+  const rows = queries.calls.flatMap(({ result = [] }) => result).filter((row) => "definition" in Object(row));
+  assert.equal(events, EVENTS);
+  // Prune reads and removes on two connections.
+  assert(rows.length <= 20, `${rows.length} groups were read`);
+});
+
+const WIDENED = `json_set(definition, '$.filters', json('["mail"]'))`;
+
+for (
+  const [change, statement] of [
+    ["created", `INSERT INTO groups SELECT 'new', ${WIDENED}, position, 0, 0, clock, 0 FROM groups`],
+    ["widened", `UPDATE groups SET definition = ${WIDENED}`],
+  ]
+) {
+  Deno.test(`prune keeps the events of a group that is ${change} between two batches`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = new SqliteBus(path, { sync: false });
+    await joinAndLeave(bus, "g", "other");
+    await Promise.all(Array.from({ length: EVENTS }, () => bus.publish("mail", "")));
+    let removedBefore = 0;
+    const { events, unfinished } = await pruneDatabase(path, {
+      keep: 0,
+      onProgress({ phase, done }) {
+        if (phase !== "removing" || done === 0 || removedBefore > 0) return;
+        removedBefore = done;
+        // Prune would not wait for a worker to join.
+        const sql = new Sqlite(path);
+        sql.exec(statement);
+        sql.close();
+      },
+    });
+    assert(unfinished > 0);
+    assert.deepEqual([events, unfinished], [removedBefore, EVENTS - removedBefore]);
+  });
+}
