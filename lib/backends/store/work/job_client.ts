@@ -31,6 +31,8 @@ export class JobClient {
   readonly #database: GroupDatabase;
   readonly #store: JobStore;
   readonly #announcing = new SingleFlight();
+  /** The key of the process that the last poll has probed. */
+  #lastProbed: string | undefined;
 
   /** Returns the client that the workers and the operators of this process share. */
   static getOrCreate(host: GroupHost, database: GroupDatabase): JobClient {
@@ -110,6 +112,24 @@ export class JobClient {
     for (const { process } of processes) {
       if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
     }
+    await this.#expireLeasesAndJobs();
+  }
+
+  /**
+   * Like {@linkcode cleanUp}, but stops at the first living process, since a probe takes half a millisecond. The next
+   * call continues there. Each process begins after its own key, so together they find a dead one within a few polls.
+   */
+  async cleanUpInRotation(ownKey: string): Promise<void> {
+    const select = "SELECT DISTINCT process FROM workers WHERE process != ? ORDER BY process <= ?, process";
+    for (const [process] of this.sql.allArrays<[string]>(select, ownKey, this.#lastProbed ?? ownKey)) {
+      this.#lastProbed = process;
+      if (this.#host.isAlive(process)) break;
+      await this.change((store) => store.removeProcess(process));
+    }
+    await this.#expireLeasesAndJobs();
+  }
+
+  async #expireLeasesAndJobs(): Promise<void> {
     if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) {
       await this.change((store) => store.expireLeases());
     }

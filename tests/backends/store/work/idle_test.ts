@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
+import { JobClient } from "../../../../lib/backends/store/work/job_client.ts";
+import { TableHost } from "../../../../lib/backends/store/work/table_host.ts";
+import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { MAX_TIMER_MS, realTime } from "../../../../lib/platform/time/clock.ts";
 import { within } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";
@@ -26,6 +29,7 @@ function openScene(longMs = MAX_TIMER_MS) {
   }));
   const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
   return {
+    path,
     bus: stack.use(new SqliteBus(path)),
     other: stack.use(new SqliteBus(path)),
     /** Waits until no short timer starts another one. Returns `false` if they go on. */
@@ -88,3 +92,39 @@ for (const [operator, when] of [["bus", "at once when its own"], ["other", "when
     assert.equal((await job).text(), "x");
   });
 }
+
+/** Adds the worker of another process to the group `g`, for each key. */
+function addProcesses(path: string, keys: readonly string[]): void {
+  const sql = new Sqlite(path);
+  for (const key of keys) sql.run("INSERT INTO workers VALUES (NULL, 'g', ?, '{}', 0)", key);
+  sql.close();
+}
+
+/** Returns the other processes that each of a worker's first polls probes, beside those in `isAlive`. */
+async function recordProbes(isAlive: Readonly<Record<string, boolean>>, count: number): Promise<string[][]> {
+  await using scene = openScene();
+  await using jobs = scene.bus.work("g");
+  await jobs.ready;
+  const { promise, resolve } = Promise.withResolvers<string[][]>();
+  const polls: string[][] = [];
+  const probes: string[] = [];
+  using _probed = replaceMethod(TableHost.prototype, "isAlive", (key) => {
+    if (key in isAlive) probes.push(key);
+    return isAlive[key] ?? true;
+  });
+  // Each poll ends with its announcements.
+  using _ended = replaceMethod(JobClient.prototype, "announce", () => {
+    if (probes.length > 0 && polls.push(probes.splice(0)) === count) resolve([...polls]);
+    return Promise.resolve();
+  });
+  addProcesses(scene.path, Object.keys(isAlive));
+  return await within(promise, "the polls");
+}
+
+Deno.test("each poll probes one other living process, in rotation", async () => {
+  assert.deepEqual(await recordProbes({ x: true, y: true, z: true }, 4), [["x"], ["y"], ["z"], ["x"]]);
+});
+
+Deno.test("one poll removes all dead processes up to the next living one", async () => {
+  assert.deepEqual(await recordProbes({ x: false, y: false, z: true }, 2), [["x", "y", "z"], ["z"]]);
+});
