@@ -219,7 +219,9 @@ export class WorkRoutes {
     };
     if (!isAll && !visitor.isRestricted) return await change(ids);
     const requested = new Set(ids);
-    const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
+    const jobs = isAll
+      ? await groups.jobs(group, ["dead"])
+      : await (groups.findJobs?.(group, [...requested]) ?? groups.jobs(group, JOB_STATES));
     // A client changes only the jobs that it can see.
     const visibleJobs = jobs.filter(({ id, topic }) => (isAll || requested.has(id)) && visitor.mayRead(topic));
     return await change(visibleJobs.map(({ id }) => id));

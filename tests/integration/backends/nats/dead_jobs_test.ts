@@ -71,6 +71,14 @@ testOnNats("a dead job can be retried while another group keeps its event", STRE
   assert.equal(await bus.groups?.retry("g"), 1);
 });
 
+testOnNats("a lookup by ids finds dead and waiting jobs, and leaves out the others", STREAM, async (bus) => {
+  await sendMails(bus, "bad", "good");
+  await bus.publish("mail", "later");
+  const ids = await Array.fromAsync(bus.subscribe("mail", { from: "start", until: "now" }), ({ id }) => id);
+  const jobs = await bus.groups?.findJobs?.("g", [...ids, "unknown"]);
+  assert.deepEqual(jobs?.map(({ id, state }) => [id, state]), [[ids[0], "dead"], [ids[2], "waiting"]]);
+});
+
 testOnNats("prune stops at a running job after a dead one", STREAM, async (bus) => {
   await sendMails(bus, "bad", "good");
   await using jobs = bus.work("g");

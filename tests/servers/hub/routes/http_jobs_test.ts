@@ -4,6 +4,7 @@ import { DirectoryBus, HubBus, type Jobs, MemoryBus, type RawJob } from "../../.
 import { formatLeaseToken, parseLeaseToken } from "../../../../lib/protocols/hub/lease_token.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { Served } from "./served_jobs.ts";
 
@@ -139,6 +140,17 @@ Deno.test("a client changes only the jobs whose events it may read", async () =>
   for (const [path, body] of [["/g/cancel", "2"], ["/g/drop", "*"]]) {
     assert.equal((await hub.ask("POST", path, { token: "text", body })).text, '{"jobs":0}\n');
     assert.equal((await hub.ask("POST", path, { token: "image", body })).text, '{"jobs":1}\n');
+  }
+});
+
+Deno.test("a restricted client changes jobs by their ids without a list of the group's jobs", async () => {
+  await using hub = await Served.start({ tokens: await Tokens.parse("image bob sub=image.> work=g\n") });
+  await hub.publishTo("g", "dead", "waiting", "waiting");
+  await using jobs = hub.bus.work("g");
+  await (await next(jobs)).fail();
+  using _ = replaceMethod(hub.bus.groups, "jobs", () => assert.fail("the hub has listed the jobs"));
+  for (const [action, body] of [["retry", "1\n1"], ["cancel", "2\nunknown"], ["drop", "3\n4"]]) {
+    assert.equal((await hub.ask("POST", `/g/${action}`, { token: "image", body })).text, '{"jobs":1}\n');
   }
 });
 
