@@ -7,8 +7,10 @@ import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { formatJobAction } from "../../core/work/fields.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
+import { isRetryError, mergeRetryErrors } from "../../core/work/rules.ts";
 import {
   checkGroupName,
+  type DeadJobsOptions,
   type GroupStatus,
   type JobDetails,
   type JobState,
@@ -89,7 +91,7 @@ class HubApi {
   }
 }
 
-/** Number of ids in a request. A hub limits the size of its body. */
+/** Number of ids in a request. A hub limits the size of its body, and must answer before the timeout. */
 const MAX_IDS_PER_REQUEST = 1000;
 
 /** The work groups of one hub. */
@@ -142,7 +144,7 @@ export class HubGroups implements RawWorkGroups {
   }
 
   cancel(group: string, ids: readonly string[]): Promise<number> {
-    return this.#changeJobs(`${formatGroupPath(group)}/cancel`, ids);
+    return this.#changeJobs(group, "cancel", ids);
   }
 
   async pause(group: string): Promise<void> {
@@ -153,12 +155,12 @@ export class HubGroups implements RawWorkGroups {
     await this.#api.requestJson("POST", `${formatGroupPath(group)}/resume`);
   }
 
-  retry(group: string, ids?: readonly string[], { restart = true }: RetryJobsOptions = {}): Promise<number> {
-    return this.#changeJobs(`${formatGroupPath(group)}/retry${restart ? "" : "?restart=false"}`, ids);
+  retry(group: string, ids?: readonly string[], options?: RetryJobsOptions & DeadJobsOptions): Promise<number> {
+    return this.#changeJobs(group, "retry", ids, options);
   }
 
-  drop(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#changeJobs(`${formatGroupPath(group)}/drop`, ids);
+  drop(group: string, ids?: readonly string[], { deadOnly }: DeadJobsOptions = {}): Promise<number> {
+    return this.#changeJobs(group, "drop", ids, { deadOnly });
   }
 
   async removeFilter(group: string, filter: string): Promise<void> {
@@ -169,14 +171,30 @@ export class HubGroups implements RawWorkGroups {
     await this.#api.requestJson("DELETE", formatGroupPath(group));
   }
 
-  async #changeJobs(path: string, ids: readonly string[] | undefined): Promise<number> {
-    const send = async (body: string) =>
-      (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
-    if (ids === undefined) return await send("*");
+  /** Changes jobs in batches. It lists all dead jobs only once, so a job that dies again is not retried twice. */
+  async #changeJobs(
+    group: string,
+    action: "cancel" | "retry" | "drop",
+    requestedIds: readonly string[] | undefined,
+    { restart, deadOnly }: RetryJobsOptions & DeadJobsOptions = {},
+  ): Promise<number> {
+    const query = new URLSearchParams();
+    if (deadOnly || requestedIds === undefined) query.set("state", "dead");
+    if (restart === false) query.set("restart", "false");
+    const path = `${formatGroupPath(group)}/${action}?${query}`;
+    const ids = requestedIds ?? (await this.jobs(group, ["dead"])).map(({ id }) => id);
+    const conflicts: BusError[] = [];
     let count = 0;
     for (let offset = 0; offset < ids.length; offset += MAX_IDS_PER_REQUEST) {
-      count += await send(ids.slice(offset, offset + MAX_IDS_PER_REQUEST).join("\n"));
+      const body = ids.slice(offset, offset + MAX_IDS_PER_REQUEST).join("\n");
+      try {
+        count += (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
+      } catch (error) {
+        if (!isRetryError(error)) throw error;
+        conflicts.push(error);
+      }
     }
+    if (conflicts.length > 0) throw mergeRetryErrors(group, conflicts, count);
     return count;
   }
 

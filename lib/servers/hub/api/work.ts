@@ -423,7 +423,12 @@ export const GET_JOB_PAYLOAD = {
   responses: { 200: { description: "The payload.", content: BINARY_CONTENT } },
 } satisfies Operation;
 
+const DROP_QUERY = v.strictObject({
+  state: describeOptional(v.picklist(["dead"]), "With `dead`, a job in another state is skipped."),
+});
+
 const RETRY_QUERY = v.strictObject({
+  ...DROP_QUERY.entries,
   restart: describeOptional(v.picklist(["true", "false"]), "With `false`, a running job is skipped, not restarted."),
 });
 
@@ -439,7 +444,7 @@ export const JOB_CHANGES = ([
   method: "POST",
   path: `/work/:group/${action}`,
   summary,
-  query: action === "retry" ? RETRY_QUERY : NO_QUERY,
+  query: { retry: RETRY_QUERY, drop: DROP_QUERY, cancel: NO_QUERY }[action],
   body: {
     description: `Up to ${MAX_IDS} ids of events, one a line` +
       (action === "cancel" ? "." : "; or `*` for all dead jobs."),

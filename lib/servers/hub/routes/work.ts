@@ -76,7 +76,8 @@ export class WorkRoutes {
     for (const operation of JOB_CHANGES) {
       router.add(operation, (context, input) => {
         const restart = !("restart" in input.query && input.query.restart === "false");
-        return this.#changeJobs(authorizeGroup(context, input), operation.action, restart);
+        const deadOnly = "state" in input.query && input.query.state === "dead";
+        return this.#changeJobs(authorizeGroup(context, input), operation.action, { restart, deadOnly });
       });
     }
     // These routes come last, since the token of a lease matches each name above.
@@ -192,7 +193,7 @@ export class WorkRoutes {
   async #changeJobs(
     context: GroupRequest,
     action: typeof JOB_CHANGES[number]["action"],
-    restart: boolean,
+    { restart, deadOnly }: { readonly restart: boolean; readonly deadOnly: boolean },
   ): Promise<Response> {
     const { group, visitor } = context;
     const text = await this.#readText(context);
@@ -212,9 +213,8 @@ export class WorkRoutes {
     }
     const groups = requireGroups(context);
     const change = async (ids: readonly string[]) => {
-      const jobs = action === "retry"
-        ? groups.retry(group, ids, { restart: restart && !isAll })
-        : groups[action](group, ids);
+      const options = { restart, deadOnly: deadOnly || isAll };
+      const jobs = action === "cancel" ? groups.cancel(group, ids) : groups[action](group, ids, options);
       return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await jobs });
     };
     if (!isAll && !visitor.isRestricted) return await change(ids);

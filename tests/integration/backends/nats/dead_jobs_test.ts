@@ -79,6 +79,16 @@ testOnNats("a lookup by ids finds dead and waiting jobs, and leaves out the othe
   assert.deepEqual(jobs?.map(({ id, state }) => [id, state]), [[ids[0], "dead"], [ids[2], "waiting"]]);
 });
 
+testOnNats("a batch of dead jobs skips a job that is no longer dead", STREAM, async (bus) => {
+  await sendMails(bus, "bad");
+  const { groups } = bus;
+  assert(groups);
+  const ids = (await groups.jobs("g", ["dead"])).map(({ id }) => id);
+  assert.equal(await groups.retry("g", ids, { deadOnly: true }), 1);
+  assert.equal(await groups.retry("g", ids, { deadOnly: true }), 0);
+  assert.equal(await groups.drop("g", ids, { deadOnly: true }), 0);
+});
+
 testOnNats("prune stops at a running job after a dead one", STREAM, async (bus) => {
   await sendMails(bus, "bad", "good");
   await using jobs = bus.work("g");

@@ -1,0 +1,57 @@
+/** A hub's client changes all dead jobs in batches, with the same result as on the hub's store. */
+import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { pruneDatabase } from "../../support/prune.ts";
+import { awaitReady, takeJob } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Serves a group with a dead job for each topic, to a client that may not read the topic `hidden`. */
+async function serveDeadJobs(topics: readonly string[]) {
+  await using stack = new AsyncDisposableStack();
+  const path = `${stack.use(temporaryDirectory()).path}/bus`;
+  const bus = stack.use(new SqliteBus(path, { sync: false }));
+  const ids = (await Promise.all(topics.map((topic) => bus.publish(topic, "")))).map(({ id }) => id);
+  await using jobs = await awaitReady(bus.work("g", ">", { sync: false }));
+  await Promise.all(topics.map(async () => (await takeJob(jobs)).fail()));
+  const hub = stack.use(await serveHub(bus, { port: 0, tokens: await Tokens.parse("1 ann sub=mail.* work=g") }));
+  const { groups } = stack.use(new HubBus(hub.url.replace("http://", "ws://:1@")));
+  return Object.assign(stack.move(), { path, bus, ids, groups });
+}
+
+for (const action of ["retry", "drop"] as const) {
+  Deno.test(`${action} changes all dead jobs that a client may read, a thousand in each request`, async () => {
+    await using served = await serveDeadJobs(["hidden", ...Array(1001).fill("mail.new")]);
+    const { mock: changes } = mock.method(served.bus.groups, action);
+    assert.equal(await served.groups[action]("g"), 1001);
+    assert.deepEqual(changes.calls.map(({ arguments: [, ids] }) => ids?.length), [1000, 1]);
+    assert.deepEqual((await served.bus.groups.jobs("g", ["dead"])).map(({ topic }) => topic), ["hidden"]);
+  });
+
+  Deno.test(`${action} of all dead jobs skips a job that another operator has changed since the list`, async () => {
+    await using served = await serveDeadJobs(["mail.new", "mail.new"]);
+    const { groups } = served.bus;
+    const listJobs = groups.jobs.bind(groups);
+    using _ = replaceMethod(groups, "jobs", async (...parameters) => {
+      const jobs = await listJobs(...parameters);
+      await groups.retry("g", [served.ids[0]]);
+      await groups.cancel("g", [served.ids[0]]);
+      return jobs;
+    });
+    assert.equal(await served.groups[action]("g"), 1);
+    assert.equal((await groups.job("g", served.ids[0]))?.state, "cancelled");
+  });
+}
+
+Deno.test("a retry goes on after batches with removed events, and reports the counts of all batches", async () => {
+  const topics = Array.from({ length: 2001 }, (_, index) => [0, 1, 1500].includes(index) ? "mail.lost" : "mail.new");
+  await using served = await serveDeadJobs(topics);
+  await pruneDatabase(served.path, { rules: [{ filter: "mail.lost", keep: 0 }], force: true });
+  await assert.rejects(served.groups.retry("g"), {
+    code: "conflict",
+    message: /: cannot retry the job \S+ and 2 more of the group g \(retried: 1998\): the event was removed/,
+  });
+  assert.equal((await served.bus.groups.jobs("g", ["dead"])).length, 3);
+});
