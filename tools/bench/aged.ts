@@ -62,7 +62,7 @@ function createId(): string {
 }
 
 /** Publishes one session and one order in each step, and prunes the oldest. The step in the middle has the id `abc`. */
-async function buildBus(path: string, events: number): Promise<void> {
+export async function buildBus(path: string, events: number): Promise<void> {
   await using bus = new SqliteBus(path, { sync: false });
   const [now, steps] = [Date.now(), events / EVENTS_PER_STEP];
   const customers = Array.from({ length: steps / 3 }, createId);

@@ -17,6 +17,7 @@ import { benchMqtt } from "./mqtt.ts";
 import { benchNats } from "./nats.ts";
 import { benchNatsCluster } from "./nats_cluster.ts";
 import { benchNinep } from "./ninep.ts";
+import { benchPauses } from "./pauses/mod.ts";
 import { benchRedis } from "./redis.ts";
 import { formatTable } from "./report.ts";
 import { benchRestart } from "./restart.ts";
@@ -32,6 +33,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   sqlite: benchSqlite,
   questions: benchSqliteQueries,
   aged: benchAged,
+  pauses: benchPauses,
   million: benchMillion,
   retention: benchRetention,
   home: benchHome,

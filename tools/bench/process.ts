@@ -1,4 +1,5 @@
 /** The CPU time, the memory and the writes of a running process, from Linux. */
+import { tryOrUndefined } from "../../lib/platform/runtime/errors.ts";
 import { measureMs } from "./measure.ts";
 
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
@@ -15,8 +16,18 @@ export function readCpuMs(pid: number): number {
 
 /** Returns the CPU time of the current threads of a process in milliseconds, finer than a tick. */
 export function readPreciseCpuMs(pid: number): number {
-  const readNs = ({ name }: Deno.DirEntry) => parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
-  return Array.from(Deno.readDirSync(`/proc/${pid}/task`), readNs).reduce((a, b) => a + b) / 1e6;
+  return readThreadCpuMs(pid).values().reduce((a, b) => a + b);
+}
+
+/** Returns the CPU time of each current thread of a process in milliseconds, by the thread's id. */
+export function readThreadCpuMs(pid: number): Map<string, number> {
+  const times = new Map<string, number>();
+  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+    // The thread may have ended since the listing.
+    const text = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
+    if (text !== undefined) times.set(name, parseInt(text) / 1e6);
+  }
+  return times;
 }
 
 /** Runs a function, and returns the percent of a core that a process has used meanwhile. */
