@@ -53,7 +53,9 @@ async function checkBus(bus: RawBus): Promise<void> {
  */
 async function checkOrder(bus: RawBus): Promise<void> {
   const ids = [];
-  for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR_FUTURE })).id);
+  for (const key of [undefined, "a", "b", undefined, "c"]) {
+    ids.push((await bus.publish("n", "", { due: FAR_FUTURE, key })).id);
+  }
   const first = await bus.publish("a", "", { due: "2999-01-01T00:00Z" });
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [first.id, ...ids]);
 }

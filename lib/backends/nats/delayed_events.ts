@@ -15,7 +15,7 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
-import { type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
+import { compareDueTimes, type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
@@ -25,7 +25,7 @@ import {
   type Recurrence,
   unscopeKey,
 } from "../../core/bus/publish/recurrence.ts";
-import { compareByTime, type EventParts } from "../../core/event/event.ts";
+import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -249,7 +249,8 @@ export class NatsDelayedEvents implements DelayedEvents {
       const stream = (await this.#sideStream.open(false))?.stream;
       if (stream === undefined) return [];
       const listing = author === undefined ? this.#index.listAll(stream) : this.#index.listByAuthor(stream, author);
-      return (await Promise.all((await listing).map(toDelayedEvent))).sort(compareByTime);
+      const schedules = (await listing).toSorted((a, b) => a.sequence - b.sequence);
+      return (await Promise.all(schedules.map(toDelayedEvent))).sort(compareDueTimes);
     });
   }
 
@@ -266,6 +267,7 @@ export class NatsDelayedEvents implements DelayedEvents {
       id,
       topic,
       size: message.data.length,
+      sequence: message.seq,
       ...author !== undefined && { author },
       ...key && { key: unscopeKey(author, key) },
     };
@@ -357,8 +359,8 @@ export class NatsDelayedEvents implements DelayedEvents {
 }
 
 /** Returns the event of a schedule, with the time when it is due next. */
-async function toDelayedEvent(schedule: Schedule): Promise<DelayedEvent> {
-  if ("time" in schedule) return { ...schedule };
+async function toDelayedEvent({ sequence: _, ...schedule }: Schedule): Promise<DelayedEvent> {
+  if ("time" in schedule) return schedule;
   const times = await loadCronSchedule(schedule.topic, schedule);
   return { ...schedule, time: formatEpochMs(times.next(Date.now())) };
 }

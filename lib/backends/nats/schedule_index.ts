@@ -19,6 +19,7 @@ const MIN_STALE_ENTRIES = 1000;
 /** A stored schedule. A recurring one has no time, since the server does not store when it is due next. */
 export type Schedule =
   & Pick<DelayedEvent, "id" | "topic" | "key" | "author" | "size">
+  & { readonly sequence: number }
   & ({ readonly time: string } | Recurrence);
 
 /** The schedules in one stream. */

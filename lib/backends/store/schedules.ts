@@ -5,7 +5,7 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
-import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
+import { compareDueTimes, type DelayedEvent, type DelayedEvents } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness } from "../../core/bus/publish/options.ts";
 import { hashScheduleKey, unscopeKey } from "../../core/bus/publish/recurrence.ts";
@@ -54,6 +54,7 @@ const SELECT_SCHEDULES = "SELECT version, id, due, topic, cron, zone, last, sinc
 
 /** A schedule in a listing. */
 type ListedRow = [
+  version: number,
   id: string,
   time: string,
   topic: string,
@@ -64,7 +65,17 @@ type ListedRow = [
 ];
 
 const SELECT_LISTED =
-  `SELECT id, due, topic, length(payload), ${SCHEDULE_AUTHOR}, ${SCHEDULE_KEY}, cron, zone FROM schedules`;
+  `SELECT version, id, due, topic, length(payload), ${SCHEDULE_AUTHOR}, ${SCHEDULE_KEY}, cron, zone FROM schedules`;
+
+/** Number of schedules that a listing reads in one step. */
+const LISTING_PAGE_SIZE = 256;
+
+/** Selects each kind of schedule by an index, so that an offset skips the delayed ones without reading their rows. */
+const KIND_CLAUSES = {
+  all: "",
+  delayed: "WHERE version NOT IN (SELECT version FROM schedules INDEXED BY recurring WHERE since NOT NULL)",
+  recurring: "INDEXED BY recurring WHERE since NOT NULL",
+} as const;
 
 /** A store that has a ledger. */
 export interface ScheduleHost {
@@ -118,19 +129,32 @@ export class Schedules implements DelayedEvents {
   }
 
   async list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
-    const rows = await this.#use("list", (sql) => {
-      if (author === undefined) return sql.allArrays<ListedRow>(`${SELECT_LISTED} ORDER BY due, id`);
-      return sql.allArrays<ListedRow>(`${SELECT_LISTED} WHERE ${SCHEDULE_AUTHOR} = ? ORDER BY due, id`, author);
+    const [condition, ...values] = author === undefined ? ["true"] : [`${SCHEDULE_AUTHOR} = ?`, author];
+    // In the order of `due`, the pages would miss a schedule that is moved to an earlier time meanwhile.
+    const select = `${SELECT_LISTED} WHERE ${condition} AND version > ? ORDER BY version LIMIT ${LISTING_PAGE_SIZE}`;
+    const events = new Map<string, DelayedEvent>();
+    await this.#use("list", async (sql) => {
+      for (let after = 0;;) {
+        const rows = sql.allArrays<ListedRow>(select, ...values, after);
+        for (const event of rows.map(toDelayedEvent)) events.set(event.id, event);
+        if (rows.length < LISTING_PAGE_SIZE) return;
+        [after] = rows[LISTING_PAGE_SIZE - 1];
+        if (isTurnOver()) await waitForTurn();
+      }
     });
-    return (rows ?? []).map(([id, time, topic, size, author, key, cron, timeZone]) => ({
-      id,
-      time,
-      topic,
-      size,
-      ...author !== null && { author },
-      ...key !== null && { key: unscopeKey(author ?? undefined, key) },
-      ...cron !== null && { cron, timeZone },
-    }));
+    return [...events.values()].sort(compareDueTimes);
+  }
+
+  async listRange({ kind, offset, limit }: { kind: keyof typeof KIND_CLAUSES; offset: number; limit: number }) {
+    const select = `${SELECT_LISTED} ${KIND_CLAUSES[kind]} ORDER BY due, version LIMIT ? OFFSET ?`;
+    const range = await this.#use("list", (sql) =>
+      sql.withSnapshot(() => {
+        const all = sql.getNumber("SELECT count(*) AS number FROM schedules") ?? 0;
+        const recurring = sql.getNumber(`SELECT count(*) AS number FROM schedules ${KIND_CLAUSES.recurring}`) ?? 0;
+        const events = sql.allArrays<ListedRow>(select, limit, offset).map(toDelayedEvent);
+        return { delayed: all - recurring, recurring, events };
+      }));
+    return range ?? { delayed: 0, recurring: 0, events: [] };
   }
 
   async read(id: string): Promise<EventParts | undefined> {
@@ -266,6 +290,18 @@ export class Schedules implements DelayedEvents {
     }
     return rows.length > 0;
   }
+}
+
+function toDelayedEvent([, id, time, topic, size, author, key, cron, timeZone]: ListedRow): DelayedEvent {
+  return {
+    id,
+    time,
+    topic,
+    size,
+    ...author !== null && { author },
+    ...key !== null && { key: unscopeKey(author ?? undefined, key) },
+    ...cron !== null && { cron, timeZone },
+  };
 }
 
 function selectReadable(sql: Sqlite, unreadable: Map<string, unknown>, rest: string, ...values: (string | number)[]) {

@@ -98,7 +98,9 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   let status = 0;
   for (const id of ids) {
-    if ((values.topic ?? values.author) === undefined && await later.cancel(id)) continue;
+    // An id, or a key with its topic, needs no listing. Only the key of another author does.
+    const cancel = () => values.topic === undefined ? later.cancel(id) : later.cancelKey(values.topic, id);
+    if (values.author === undefined && await cancel()) continue;
     const foundIds = findIds(await list(), id);
     if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;
     const reason = foundIds.length > 1

@@ -34,15 +34,30 @@ export function formatDelayedJson({ id, time, topic, key, cron, timeZone: tz, au
   return formatPortableJson({ id, time, topic, key, cron, tz, author, size });
 }
 
+/** Compares events by when they are due. A sort leaves those that are due together in their order. */
+export function compareDueTimes(a: DelayedEvent, b: DelayedEvent): number {
+  return a.time === b.time ? 0 : a.time < b.time ? -1 : 1;
+}
+
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
 export interface DelayedEvents {
   /**
-   * Lists the delayed and recurring events in the order in which they are due.
+   * Lists the delayed and recurring events in the order in which they are due, and then in which they were scheduled.
    *
    * @param options with `author`, lists only the events of that user. A store then does not read those of others
    * @throws {BusError} If the events cannot be read.
    */
   list(options?: { readonly author?: string | undefined }): Promise<readonly DelayedEvent[]>;
+
+  /**
+   * Counts the events of each kind, and lists a range of one kind or of all, without reading the others. Only a
+   * directory, a SQLite bus and `mem:` have this method.
+   *
+   * @throws {BusError} If the events cannot be read.
+   */
+  listRange?(
+    range: { readonly kind: "all" | "delayed" | "recurring"; readonly offset: number; readonly limit: number },
+  ): Promise<{ readonly delayed: number; readonly recurring: number; readonly events: readonly DelayedEvent[] }>;
 
   /**
    * Reads a delayed event with its payload and its headers. Its `time` is when it is due next.

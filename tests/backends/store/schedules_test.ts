@@ -1,11 +1,14 @@
-/** The index of the authors of schedules. */
+/** The listings of schedules: their cost, and the index of authors. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { Client, runFor } from "../../../lib/platform/async/fair_share.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
-import { openRawBus } from "../../../lib/backends/mod.ts";
+import { MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { PausedAccount, steppedClock, turnsDuring } from "../../support/turns.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
 
@@ -14,7 +17,7 @@ async function explainListings(action: () => Promise<unknown>): Promise<string[]
   const all = mock.method(Sqlite.prototype, "all");
   await action().finally(() => all.mock.restore());
   return all.mock.calls.flatMap(({ this: sql, arguments: [query, ...values] }) => {
-    if (!(sql instanceof Sqlite) || !/FROM schedules.* ORDER BY due, id/.test(query)) return [];
+    if (!(sql instanceof Sqlite) || !/length\(payload\).* FROM schedules/.test(query)) return [];
     return sql.all<{ detail: string }>(`EXPLAIN QUERY PLAN ${query}`, ...values)[0].detail.replace(/ \(.*/, "");
   });
 }
@@ -73,3 +76,53 @@ for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]
     assert.deepEqual(plans, [BY_AUTHOR]);
   });
 }
+
+const REMINDERS = 1000;
+
+async function addReminders(bus: RawBus): Promise<void> {
+  const options = { due: FAR, key: "k", headers: { "published-by": "ann" } };
+  await Promise.all(Array.from({ length: REMINDERS }, (_, i) => bus.publish(`remind:${i}`, "", options)));
+}
+
+/** Returns the number of rows of each query during an action. */
+async function countRows(action: () => Promise<unknown>): Promise<number[]> {
+  const all = mock.method(Sqlite.prototype, "all");
+  await action().finally(() => all.mock.restore());
+  return all.mock.calls.map(({ result }) => result?.length ?? 0);
+}
+
+Deno.test("a hub reads only the schedules of a page, and finds the same ones as a search", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await addReminders(bus);
+  for (const month of [3, 1, 2]) await bus.publish("report", "", { cron: `0 3 1 ${month} *`, timeZone: "UTC" });
+  const readPage = async (query: string) => await (await fetch(`${hub.url}/later/page?limit=5&${query}`)).json();
+  for (const query of ["kind=all", "kind=all&offset=999", "kind=delayed&offset=2", "kind=recurring&offset=1"]) {
+    const expected = await readPage(`${query}&topic=>`);
+    const rows = await countRows(async () => assert.deepEqual(await readPage(query), expected));
+    assert.equal(rows.reduce((a, b) => a + b), expected.events.length, query);
+  }
+  // A store would skip so many in one step.
+  assert((await countRows(() => readPage("offset=20000"))).length > 1);
+});
+
+for (const author of [undefined, "ann"]) {
+  Deno.test(`a long listing of the schedules of ${author ?? "all users"} reads them in several turns`, async () => {
+    await using bus = new MemoryBus();
+    await addReminders(bus);
+    using _clock = steppedClock(1);
+    const rows = await countRows(async () => assert(await turnsDuring(bus.later.list({ author })) >= 3));
+    assert.equal(Math.max(...rows), 256);
+  });
+}
+
+Deno.test("a listing has each schedule once when schedules move to another time meanwhile", async () => {
+  await using bus = new MemoryBus();
+  await addReminders(bus);
+  using account = new PausedAccount();
+  const listing = runFor(new Client(account), () => bus.later.list());
+  await setImmediate();
+  await bus.publish("remind:0", "", { due: "3000-01-01", key: "k" });
+  await bus.publish("remind:999", "", { due: "2998-01-01", key: "k" });
+  assert.deepEqual(await account.runUnpaused(() => listing), await bus.later.list());
+});

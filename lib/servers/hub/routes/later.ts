@@ -10,7 +10,7 @@ import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
-import { decodePreview } from "../../../platform/encoding/bytes.ts";
+import { concatBytes, decodePreview } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
 import { createUncachedResponse } from "../../http/app.ts";
@@ -25,12 +25,15 @@ import {
 import { createJsonResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
 
+/** Number of events that a list formats in one step. */
+const EVENTS_PER_PART = 64;
+
+/** Maximum number of events that a store skips, since it does so in one step. */
+const MAX_RANGE_OFFSET = 10_000;
+
 /** Adds the routes of `/later`. */
 export function addDelayedRoutes(router: Router): void {
-  router.add(LIST_DELAYED, async (context) => {
-    const events = await listVisibleEvents(context);
-    return createUncachedResponse(`[${events.map(formatDelayedJson).join()}]\n`, "application/json");
-  });
+  router.add(LIST_DELAYED, listDelayed);
   router.add(GET_DELAYED_PAGE, async (context, { query }) => {
     const page = await readPage(context, query);
     return createJsonResponse<typeof DELAYED_PAGE>(page);
@@ -42,6 +45,19 @@ export function addDelayedRoutes(router: Router): void {
     else throw new HttpError(400, "cannot cancel a delayed event: name it by id=ID, or by topic=TOPIC&key=KEY");
     return new Response(null, { status: 204 });
   });
+}
+
+/** Encodes the list in parts, since it may have tens of megabytes. */
+async function listDelayed(context: RequestContext): Promise<Response> {
+  const events = await listVisibleEvents(context);
+  const encoder = new TextEncoder();
+  const parts = [encoder.encode("[")];
+  for (let at = 0; at < events.length; at += EVENTS_PER_PART) {
+    if (isTurnOver()) await waitForTurn();
+    const json = events.slice(at, at + EVENTS_PER_PART).map(formatDelayedJson).join();
+    parts.push(encoder.encode(at === 0 ? json : `,${json}`));
+  }
+  return createUncachedResponse(concatBytes([...parts, encoder.encode("]\n")]), "application/json");
 }
 
 async function readDelayed(context: RequestContext, id: string): Promise<Response> {
@@ -78,18 +94,31 @@ async function cancelByKey(context: RequestContext, topic: string, key: string):
 }
 
 async function readPage(context: RequestContext, query: DelayedPageQuery): Promise<DelayedPage> {
-  const { kind, topic, offset, limit } = query;
+  const { events, ...counts } = await readRange(context, query) ?? await searchEvents(context, query);
+  const summaries: DelayedSummary[] = [];
+  // One at a time, since each payload may have 10 MiB.
+  for (const event of events) summaries.push(await summarizeEvent(context, event));
+  return { ...counts, events: summaries };
+}
+
+/** Lets the store find a page, if the client wants no events left out. Each open dashboard polls such a page. */
+async function readRange(context: RequestContext, query: DelayedPageQuery) {
+  if (query.topic !== "" || query.offset > MAX_RANGE_OFFSET || context.visitor.isRestricted) return undefined;
+  const range = await requireDelayedEvents(context).listRange?.(query);
+  return range && { ...range, matching: query.kind === "all" ? range.delayed + range.recurring : range[query.kind] };
+}
+
+async function searchEvents(context: RequestContext, { kind, topic, offset, limit }: DelayedPageQuery) {
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
   const counts = { delayed: 0, recurring: 0, matching: 0 };
-  const events: DelayedSummary[] = [];
+  const events: DelayedEvent[] = [];
   for (const event of await listVisibleEvents(context)) {
     if (isTurnOver()) await waitForTurn();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
     counts[eventKind]++;
     if ((kind !== "all" && kind !== eventKind) || !matchesTopic(event.topic)) continue;
     counts.matching++;
-    // One at a time, since each payload may have 10 MiB.
-    if (counts.matching > offset && events.length < limit) events.push(await summarizeEvent(context, event));
+    if (counts.matching > offset && events.length < limit) events.push(event);
   }
   return { ...counts, events };
 }

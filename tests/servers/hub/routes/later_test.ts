@@ -1,5 +1,6 @@
 /** Recurring events through the servers, and the path `/later` of a hub. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { type Clock, systemClock } from "../../../../lib/platform/time/clock.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
@@ -9,6 +10,7 @@ import { RefusedEventError } from "../../../../mod.ts";
 import { MOMENT } from "../../../backends/directory/bus_files.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { steppedClock, turnsDuring } from "../../../support/turns.ts";
 
 const YEARLY = { cron: "0 3 1 1 *", timeZone: "Asia/Tokyo" };
 
@@ -141,4 +143,28 @@ Deno.test("ollie later shows the author and cancels by author, on the store and 
   assert.deepEqual(await listAuthors(directory.path), ["ann", "ann", "bob"]);
   assert.match((await ollie(["later", "cancel", "--author", "ann", toAddress("root")])).stderr, /cancelled 2 /);
   assert.deepEqual(await listAuthors(toAddress("root")), ["bob"]);
+});
+
+Deno.test("ollie later cancels an event by its topic and key without a listing", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens });
+  const address = hub.url.replace("http://", "ws://:ann@");
+  await using client = new HubBus(address);
+  await client.publish("chat", "", { due: "2999-01-01", key: "k" });
+  const list = mock.method(bus.later, "list");
+  await succeed("later", "cancel", "--topic", "chat", address, "k");
+  assert.equal(list.mock.callCount(), 0);
+  assert.deepEqual(await bus.later.list(), []);
+});
+
+Deno.test("a hub formats a list of delayed events in several turns", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  await Promise.all(Array.from({ length: 1000 }, () => bus.publish("chat", "", { due: "2999-01-01" })));
+  const events = await bus.later.list();
+  mock.method(bus.later, "list", () => Promise.resolve(events));
+  using _clock = steppedClock(1);
+  const listing = fetch(`${hub.url}/later`).then((response) => response.json());
+  assert(await turnsDuring(listing) >= 8);
+  assert.deepEqual(await listing, events);
 });
