@@ -281,8 +281,11 @@ export function yieldBeforeLoading(bytes: number): Promise<void> | undefined {
 async function dispatchTurns(): Promise<void> {
   if (isDispatching) return;
   isDispatching = true;
-  while (shortTurns.size + longTurns.size > 0) {
+  for (;;) {
+    // Check only in the next slice. A task that waits for a commit is back by then, and continues the same burst.
+    // Otherwise each of its turns would begin a new one, which never gets long enough for a poll for I/O.
     await new Promise<void>(queueTimeSlice);
+    if (shortTurns.size + longTurns.size === 0) break;
     const sliceEnd = realTime.now() + TIME_SLICE_MS;
     do await runTurn(shortTurns); while (shortTurns.size > 0 && realTime.now() < sliceEnd);
     const isIdle = shortTurns.size === 0 && !hasWaitingTasks();

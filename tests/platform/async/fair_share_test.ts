@@ -1,6 +1,6 @@
 /** Accounts take turns. The clock of these tests only moves when work is done, or a timer fires. */
 import assert from "node:assert/strict";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import {
   Account,
   Client,
@@ -80,4 +80,23 @@ Deno.test("a shared loop goes on while the client that has started it sits out",
     await runForAll(waitForTurn);
     await new FairSingleFlight().runShared("a listing", waitForTurn);
   });
+});
+
+Deno.test("a limited account that waits for a commit between its turns lets the process read its sockets", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  using client = await Deno.connect({ hostname: "127.0.0.1", port: listener.addr.port });
+  using server = await listener.accept();
+  let hasRead = false;
+  const reading = server.read(new Uint8Array(1)).then(() => hasRead = true);
+  let steps = 0;
+  await runFor(new Client(new InstantAccount(0.99)), async () => {
+    await client.write(new Uint8Array(1));
+    for (; !hasRead; steps++) {
+      await waitForTurn();
+      await new Promise<void>(queueMacrotask);
+      now += 5;
+    }
+  });
+  await reading;
+  assert(steps <= 4, `${steps} steps`);
 });
