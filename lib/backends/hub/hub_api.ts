@@ -7,7 +7,6 @@ import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { formatJobAction } from "../../core/work/fields.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
-import { isRetryError, mergeRetryErrors } from "../../core/work/rules.ts";
 import {
   checkGroupName,
   type DeadJobsOptions,
@@ -183,19 +182,21 @@ export class HubGroups implements RawWorkGroups {
     if (restart === false) query.set("restart", "false");
     const path = `${formatGroupPath(group)}/${action}?${query}`;
     const ids = requestedIds ?? (await this.jobs(group, ["dead"])).map(({ id }) => id);
-    const conflicts: BusError[] = [];
+    let conflict: BusError | undefined;
     let count = 0;
     for (let offset = 0; offset < ids.length; offset += MAX_IDS_PER_REQUEST) {
       const body = ids.slice(offset, offset + MAX_IDS_PER_REQUEST).join("\n");
       try {
         count += (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
       } catch (error) {
-        if (!isRetryError(error)) throw error;
-        conflicts.push(error);
+        // A job whose event was removed must not stop the later batches.
+        if (!(error instanceof BusError && error.code === "conflict") || ids.length <= MAX_IDS_PER_REQUEST) throw error;
+        conflict ??= error;
       }
     }
-    if (conflicts.length > 0) throw mergeRetryErrors(group, conflicts, count);
-    return count;
+    if (conflict === undefined) return count;
+    const note = `that is about one batch of ${MAX_IDS_PER_REQUEST} jobs, and the other batches were sent as well`;
+    throw new BusError("conflict", `${conflict.message}; ${note}`, { cause: conflict });
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */

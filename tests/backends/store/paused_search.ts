@@ -121,7 +121,10 @@ export async function checkPausedSearches(bus: RawBus, prune: Prune, seed: numbe
     for (let number = first; number < (isLive ? topics.events.length : before); number++) {
       const topic = topics.events[number];
       const isReplaced = typeof from === "string" && received.some((n) => n > number && topics.events[n] === topic);
-      assert(received.includes(number) || (!stored.includes(number) && (gaps.has(topic) || isReplaced)), context);
+      // A subscriber without a position begins with the first event that still exists.
+      const isBeforeStart = typeof from === "object" && !resumable && number < received[0];
+      const isExcused = !stored.includes(number) && (gaps.has(topic) || isReplaced || isBeforeStart);
+      assert(received.includes(number) || isExcused, context);
     }
   }
 }
