@@ -3,9 +3,11 @@
  * is a directory. It contains the bus, and the files `event` and `second` that become its events. With the further
  * argument `stalled`, the first event gets its number only after the bus has stalled.
  */
+import assert from "node:assert/strict";
 import { openSharedIndex } from "../../../lib/backends/directory/index/open.ts";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { PinnedPath } from "../../../lib/platform/files/pinned_path.ts";
+import { LIBC_PATH } from "../../../lib/platform/runtime/libc.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
@@ -14,6 +16,14 @@ import { replace } from "./scripted_watch.ts";
 // WORKAROUND(Deno 2.9.6): Deno prepares for signals a moment after its start, and panics if it then gets no file
 // descriptor. A listener makes it prepare now.
 Deno.addSignalListener("SIGUSR2", () => {});
+
+const RLIMIT_NOFILE = Deno.build.os === "darwin" ? 8 : 7;
+const MAX_OPEN_FILES = 100n;
+const libc = Deno.dlopen(LIBC_PATH, { setrlimit: { parameters: ["i32", "buffer"], result: "i32" } });
+
+function setOpenFileLimit(limit: bigint): void {
+  assert.equal(libc.symbols.setrlimit(RLIMIT_NOFILE, BigUint64Array.of(limit, MAX_OPEN_FILES)), 0);
+}
 
 const [directory, mode] = Deno.args;
 using warnings = captureConsole("warn");
@@ -27,12 +37,9 @@ await Promise.all([events.ready, jobs.ready]);
 const next = Promise.all([events.next(), jobs.next()]);
 const index = await openSharedIndex(new PinnedPath(path));
 
-const files: Deno.FsFile[] = [];
-try {
-  for (;;) files.push(Deno.openSync("/dev/null"));
-} catch {
-  // There are no more file descriptors.
-}
+// To use up all descriptors would not suffice. A worker closes and reopens a file at each poll, and a listing in
+// another thread could take the descriptor in between. That would end the stall.
+setOpenFileLimit(0n);
 Deno.renameSync(`${directory}/event`, `${path}/events/${nameAt(0)}`);
 if (mode === "stalled") await until("the stall", hasStalled);
 // As if another process had synced and numbered the event.
@@ -60,7 +67,7 @@ if (mode === "stalled") {
   addSecond();
   await attempt.promise;
 }
-for (const file of files) file.close();
+setOpenFileLimit(MAX_OPEN_FILES);
 // End the stall before the worker's next poll does.
 if (mode === "stalled") await bus.summary();
 

@@ -18,9 +18,8 @@ async function checkProgram(...args: string[]): Promise<void> {
   Deno.writeTextFileSync(`${directory.path}/event`, "red");
   Deno.writeTextFileSync(`${directory.path}/second`, "green");
   const program = fileURLToPath(new URL("out_of_files_program.ts", import.meta.url));
-  const command = [Deno.execPath(), "run", "--no-check", "-A", program, directory.path, ...args];
-  const { stdout, stderr } = await new Deno.Command("sh", {
-    args: ["-c", 'ulimit -n 100; exec "$@"', "-", ...command],
+  const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "--no-check", "-A", program, directory.path, ...args],
   }).output();
   const text = new TextDecoder();
   assert.equal(text.decode(stdout), "event red\njob red, attempt 1\nevent green\n", text.decode(stderr));
