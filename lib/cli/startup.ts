@@ -43,6 +43,6 @@ export async function runProcess(main: (args: readonly string[]) => Promise<numb
 }
 
 /** Waits until the process has an age. The first `setTimeout` of a process takes 13 ms, and this a hundredth of that. */
-async function waitUntil(ageMs: number): Promise<void> {
+export async function waitUntil(ageMs: number): Promise<void> {
   await Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ageMs - performance.now()).value;
 }

@@ -28,6 +28,16 @@ Deno.test("ollie pub loads a few files of the bundle", () => {
   assert(readLoadedFiles("cli.js").length <= 10);
 });
 
+Deno.test("ollie sub loads a limited number of files of the bundle", () => {
+  // It has 100, with those that it imports only for other options.
+  assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 105);
+});
+
+Deno.test("ollie sub loads no doc comments from the bundle", () => {
+  const code = readLoadedFiles("cli.js", "lib-cli-commands-sub.js").join();
+  assert.equal(/^ *\/\*\*.*/m.exec(code)?.[0], undefined);
+});
+
 Deno.test("ollie pub loads no code of ollie sub from the bundle", () => {
   const hasPrinter = (...entries: string[]) =>
     readLoadedFiles(...entries).join().includes("lib/cli/output/event_printer.ts");
@@ -57,6 +67,22 @@ Deno.test("ollie sub starts a watch only if its event is not stored", async () =
   assert.equal(await live.stderr.next(), "watch");
   await bus.publish("number", "one\n");
   assert.deepEqual(await live.stdout.rest(), ["one"]);
+});
+
+Deno.test("a short read of stored events touches no timer", async () => {
+  // The clock stands still, so that the read is short on each machine.
+  const script = `Performance.prototype.now = () => 1;
+    for (const name of ["setTimeout", "setInterval", "setImmediate", "clearTimeout", "clearInterval"]) {
+      const real = globalThis[name];
+      Object.defineProperty(globalThis, name, { get: () => (console.error(name), real) });
+    }`;
+  using directory = temporaryDirectory();
+  await createBus(directory.path, [["color", "red\n"]]);
+  // The first read builds the index.
+  for (const subcommand of ["sub", "sub", "events"]) {
+    await using running = startWithPreload(script, subcommand, "-e", "color", directory.path);
+    assert.deepEqual([await running.stdout.rest(), await running.stderr.rest()], [["red"], []], subcommand);
+  }
 });
 
 Deno.test("a subcommand on a directory takes SQLite without the global process", async () => {

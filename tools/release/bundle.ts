@@ -139,7 +139,15 @@ function rewriteModule(module: string, isEntry: boolean): string {
     return `Promise.resolve(${name})`;
   });
   // At the end, the imports move no line of the source map.
-  return source + imports.join("");
+  return blankMemberComments(source) + imports.join("");
+}
+
+/**
+ * Replaces the doc comments of members with empty lines. esbuild drops only those at the top level, and V8 would scan
+ * the others at each start. They are a tenth of the code.
+ */
+function blankMemberComments(source: string): string {
+  return source.replace(/^ +\/\*\*(?:(?!\*\/)[^])*\*\/$/gm, (comment) => comment.replace(/.+/g, ""));
 }
 
 /** Finds packages in Deno's cache, in the versions of `deno.lock`. */

@@ -104,6 +104,7 @@ export interface ScheduleHost {
 export class Schedules implements DelayedEvents {
   readonly #host: ScheduleHost;
   #scheduler: { readonly stop: AbortController; readonly wakeup: Wakeup } | undefined;
+  #polls = true;
   /** Resolves when all schedulers so far have ended. */
   #running: Promise<unknown> | undefined;
   /** The scheduler's last failure. It outlasts short subscriptions, which would each report it again. */
@@ -194,8 +195,10 @@ export class Schedules implements DelayedEvents {
     }
   }
 
-  /** Publishes the events when they are due, until {@linkcode stop}. */
-  start(): void {
+  /** Publishes the events when they are due, until {@linkcode stop}. Without `polls`, it looks once for each call. */
+  start({ polls } = { polls: true }): void {
+    if (!this.#polls) this.wake();
+    this.#polls = polls;
     if (this.#scheduler !== undefined) return;
     const { stop, wakeup } = this.#scheduler = { stop: new AbortController(), wakeup: new Wakeup() };
     this.#running = Promise.all([this.#running, this.#runScheduler(stop.signal, wakeup)]).then(() => {});
@@ -221,7 +224,8 @@ export class Schedules implements DelayedEvents {
       try {
         const sql = await host.openForScheduler();
         const unreadable = new Map<string, BusError>();
-        while (sql !== undefined && !signal.aborted && await this.#publishBatch(sql, unreadable));
+        // A short read may have ended by now, and still publishes one batch.
+        while (sql !== undefined && await this.#publishBatch(sql, unreadable) && !signal.aborted);
         const next = sql && selectReadable(sql, unreadable, "ORDER BY due LIMIT 1").at(0);
         if (next !== undefined) {
           waitMs = Math.min(waitMs, programTime.toRealDelay(parseEpochMs(next.due) + 1 - toEpochMs(host.clock())));
@@ -234,6 +238,7 @@ export class Schedules implements DelayedEvents {
         if (message !== this.#lastWarning) warn({ message: `delayed events wait: ${message}` });
         this.#lastWarning = message;
       }
+      if (!this.#polls) waitMs = Infinity;
       // Another user may have written a due time that is not a time.
       await wakeup.wait(Number.isNaN(waitMs) ? POLL_INTERVAL_MS : Math.max(1, waitMs), {
         ref: host.isPrivate === true,

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import type { PrunePolicy, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { sleep } from "../../platform/async/timers.ts";
@@ -39,7 +40,7 @@ export class StoreUpkeep implements Upkeep {
   readonly #host: UpkeepHost;
   readonly #log: Log;
   readonly #servers = new Set<{ readonly getPosition?: () => Position | undefined }>();
-  readonly #subscribers = new Set<{ readonly isLive: boolean }>();
+  readonly #subscribers = new Set<Pick<RawSubscribeOptions, "until">>();
   /** The limits; `undefined` without retention, and once the bus is closed. */
   #policy: PrunePolicy | undefined;
   #retention: RetentionLoop | undefined;
@@ -82,18 +83,17 @@ export class StoreUpkeep implements Upkeep {
     return this.#add(this.#servers, { getPosition });
   }
 
-  /** @param isLive whether the subscriber waits for new events. A read of stored events removes none */
-  addSubscriber(isLive: boolean): Disposable {
-    return this.#add(this.#subscribers, { isLive });
+  /** @param until the subscription's end. With one, it removes no events. With `"now"`, it also starts no timer */
+  addSubscriber(until: RawSubscribeOptions["until"]): Disposable {
+    return this.#add(this.#subscribers, { until });
   }
 
-  /** Stops, and resolves after the last removal. */
   async close(): Promise<void> {
     this.#policy = undefined;
     this.#servers.clear();
     this.#subscribers.clear();
     this.#update();
-    await Promise.all([this.#tasks, this.#retention?.close()]);
+    await Promise.all([this.#tasks, this.#retention?.close(), this.#host.schedules?.stop()]);
     this.#retention = undefined;
   }
 
@@ -111,11 +111,12 @@ export class StoreUpkeep implements Upkeep {
       this.#serving = undefined;
     }
 
-    if (isServed || this.hasRetention || this.#subscribers.size > 0) this.#host.schedules?.start();
+    const polls = isServed || this.hasRetention || this.#subscribers.values().some(({ until }) => until !== "now");
+    if (polls || this.#subscribers.size > 0) this.#host.schedules?.start({ polls });
     else this.#host.schedules?.stop();
 
     // Retention removes the expired events itself.
-    if (this.hasRetention || !(isServed || this.#subscribers.values().some(({ isLive }) => isLive))) {
+    if (this.hasRetention || !(isServed || this.#subscribers.values().some(({ until }) => until === undefined))) {
       this.#sweeping?.abort();
       this.#sweeping = undefined;
     } else if (this.#sweeping === undefined) {

@@ -160,4 +160,7 @@ export interface Upkeep {
    * @throws {BusError} If the store cannot be opened or created.
    */
   openStore(onFailure: (error: BusError) => void): Promise<void>;
+
+  /** Stops the upkeep, and resolves after the last event that it publishes or removes. The bus calls it on close. */
+  close(): Promise<void>;
 }

@@ -27,6 +27,11 @@ const getClearTimeout = captureGlobal<(timer: Timer | undefined) => void>("clear
 const getSetImmediate = captureGlobal<((callback: () => void) => void) | undefined>("setImmediate");
 const getQueueMicrotask = captureGlobal<(callback: () => void) => void>("queueMicrotask");
 
+/** Clears a timer, if there is one. Even a call without one would make Deno load Node's timers. */
+function clearTimer(timer: Timer | undefined): void {
+  if (timer !== undefined) getClearTimeout()(timer);
+}
+
 /** The platform's own clocks and timers, for yields, polls, pings, retries and the timeouts of connections. */
 export const realTime = {
   /** The real `performance.now()`. A test may have hidden the method of the prototype. */
@@ -35,8 +40,8 @@ export const realTime = {
   dateNow: isDateFaked() ? (): number => Math.floor(realPerformance.timeOrigin + realTime.now()) : Date.now,
   setTimeout: (callback: () => void, delayMs?: number): Timer => getSetTimeout()(callback, delayMs),
   setInterval: (callback: () => void, intervalMs: number): Timer => getSetInterval()(callback, intervalMs),
-  clearTimeout: (timer: Timer | undefined): void => getClearTimeout()(timer),
-  clearInterval: (timer: Timer | undefined): void => getClearTimeout()(timer),
+  clearTimeout: clearTimer,
+  clearInterval: clearTimer,
   /** Does nothing in a browser. */
   setImmediate: (callback: () => void): void => getSetImmediate()?.(callback),
   queueMicrotask: (callback: () => void): void => getQueueMicrotask()(callback),

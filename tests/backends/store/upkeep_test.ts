@@ -7,6 +7,8 @@ import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { until } from "../../support/deadline.ts";
+import { ollie } from "../../support/ollie.ts";
+import { storedTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -38,6 +40,11 @@ async function neglect(address: string): Promise<void> {
   await until("the due time", () => Date.now() > due);
 }
 
+async function countDelayed(address: string): Promise<number | undefined> {
+  await using bus = await openRawBus(address);
+  return (await bus.later?.list())?.length;
+}
+
 async function awaitUpkeep(bus: RawBus): Promise<void> {
   await until("no expired event", async () => (await bus.prune({ dryRun: true })).events === 0);
   await until("no delayed event", async () => (await bus.later?.list())?.length === 0);
@@ -64,6 +71,37 @@ for (const scheme of ["dir", "sqlite"]) {
     await using bus = await openRawBus(address, { retention: { keep: 10 } });
     await awaitUpkeep(bus);
   });
+
+  test("a read of stored events publishes a due event, even if it is cancelled at once", async (address) => {
+    await neglect(address);
+    {
+      await using bus = await openRawBus(address);
+      await bus.subscribe("other", { until: "now" }).return();
+    }
+    assert.equal(await countDelayed(address), 0);
+  });
+
+  test("ollie sub publishes a due event before it exits", async (address) => {
+    await using bus = await openRawBus(address);
+    await bus.publish("color", "red");
+    await storedTexts(bus);
+    await bus.close();
+    await neglect(address);
+    assert.equal((await ollie(["sub", "-e", "color", address])).stdout, "red");
+    assert.equal(await countDelayed(address), 0);
+  });
+
+  for (const [user, options] of [["another read", { until: "now" }], ["a live subscriber", {}]] as const) {
+    test(`${user} publishes a due event while a read of stored events is open`, async (address) => {
+      await neglect(address);
+      await using bus = await openRawBus(address);
+      await using _read = bus.subscribe(">", { from: "start", until: "now" });
+      await until("the first event", async () => await countDelayed(address) === 0);
+      await neglect(address);
+      await using _ = bus.subscribe("other", options);
+      await until("the second event", async () => await countDelayed(address) === 0);
+    });
+  }
 }
 
 Deno.test("a wrong field of retention or of the options of prune throws, and names the right one", async () => {

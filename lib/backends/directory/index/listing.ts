@@ -221,8 +221,9 @@ export async function rescanDirectory(
     const names = stableKeys.map(sortKeyToName);
     await addToIndex(index, index.head().seq === expectedSeq ? names : index.filterUnindexed(names), signal);
     expectedSeq = index.head().seq === expectedSeq + names.length ? expectedSeq + names.length : -1;
-    onProgress?.("indexing", done += keys.length, newKeys.size);
-    await yieldOrAbort();
+    done += keys.length;
+    onProgress?.("indexing", done, newKeys.size);
+    if (done < newKeys.size) await yieldOrAbort();
   }
 
   for (const names of indexedNames.unmarkedCount > 0 ? index.listNames(seq) : []) {

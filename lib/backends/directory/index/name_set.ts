@@ -3,7 +3,7 @@
  *
  * A JavaScript `Set` of a million names takes well over 100 MB. Here a name is 96 bits of a hash. The chance that any
  * two of a million names have the same hash is less than one in 10^16. A publisher cannot search for such names in
- * advance, since the hash has a random seed in each process.
+ * advance, since the hash has a random seed in each set.
  *
  * @module
  */
@@ -14,8 +14,6 @@ const WORDS_PER_ENTRY = 3;
 /** Minimum number of slots. It must be a power of two. */
 const MIN_SLOTS = 64;
 
-const SEEDS = crypto.getRandomValues(new Uint32Array(WORDS_PER_ENTRY));
-
 /** A set of names of events: a hash table with linear probing over one typed array. */
 export class NameSet {
   #entries: Uint32Array;
@@ -23,6 +21,7 @@ export class NameSet {
   #marks: Uint8Array | undefined;
   #size = 0;
   #markedCount = 0;
+  readonly #seeds = crypto.getRandomValues(new Uint32Array(WORDS_PER_ENTRY));
   readonly #hash = new Uint32Array(WORDS_PER_ENTRY);
 
   /** @param expectedSize number of names, if known. Growing the table later leaves the smaller ones as garbage */
@@ -60,7 +59,7 @@ export class NameSet {
   }
 
   #hashName(name: string): void {
-    let [a, b, c] = SEEDS;
+    let [a, b, c] = this.#seeds;
     for (let i = 0; i < name.length; i++) {
       const code = name.charCodeAt(i);
       a = Math.imul(a ^ code, 0x01000193);
