@@ -106,30 +106,19 @@ export class JobClient {
     return this.sql.all<{ number: number }>(sql).map(({ number }) => number);
   }
 
-  /** Removes the workers whose processes have died, and those whose leases have expired. Ends the expired jobs. */
-  async cleanUp(): Promise<void> {
-    const processes = this.sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
-    for (const { process } of processes) {
-      if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
-    }
-    await this.#expireLeasesAndJobs();
-  }
-
   /**
-   * Like {@linkcode cleanUp}, but stops at the first living process, since a probe takes half a millisecond. The next
-   * call continues there. Each process begins after its own key, so together they find a dead one within a few polls.
+   * Removes the workers whose processes have died, and those whose leases have expired. Ends the expired jobs.
+   *
+   * @param poller the key of a process that polls. A probe takes half a millisecond, so a poll stops at the first living
+   * process, and the next one continues there. Each poller begins after its own key, so together they soon probe all
    */
-  async cleanUpInRotation(ownKey: string): Promise<void> {
+  async cleanUp(poller?: string): Promise<void> {
     const select = "SELECT DISTINCT process FROM workers WHERE process != ? ORDER BY process <= ?, process";
-    for (const [process] of this.sql.allArrays<[string]>(select, ownKey, this.#lastProbed ?? ownKey)) {
-      this.#lastProbed = process;
-      if (this.#host.isAlive(process)) break;
-      await this.change((store) => store.removeProcess(process));
+    for (const [process] of this.sql.allArrays<[string]>(select, poller ?? "", this.#lastProbed ?? poller ?? "")) {
+      if (poller !== undefined) this.#lastProbed = process;
+      if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
+      else if (poller !== undefined) break;
     }
-    await this.#expireLeasesAndJobs();
-  }
-
-  async #expireLeasesAndJobs(): Promise<void> {
     if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) {
       await this.change((store) => store.expireLeases());
     }
