@@ -14,22 +14,24 @@ const LISTED_OPERATIONS = 10;
 
 const RETENTION = ["session.>", "metrics.>"].flatMap((filter) => ["--retention", `topic=${filter},older-than=359d`]);
 
+const CHORES = [
+  { operation: "retention with two rules by topic", options: RETENTION, run: awaitRetention },
+  { operation: "a reload of the tokens", options: [], run: addToken },
+];
+
 /** The longest pause of one call. */
-export interface Pause {
+interface Pause {
   /** The method and path, the type of the message, or the chore. */
   readonly operation: string;
   readonly call: string;
   readonly ms: number;
 }
 
-/** The method and the path of each operation, by its id. */
-type Operations = ReadonlyMap<string, { readonly method: string; readonly route: string }>;
-
 /** Builds the bus, and measures all pauses. */
 export async function benchPauses(scratch: string): Promise<Row[]> {
   await buildGrownBus(scratch);
   const longest = new Map<string, number>();
-  for await (const { operation, call, ms } of measurePauses(scratch, scratch)) {
+  for await (const { operation, call, ms } of measurePauses(scratch)) {
     console.error(`${ms.toFixed(0).padStart(6)} ms  ${call}`);
     longest.set(operation, Math.max(longest.get(operation) ?? 0, ms));
   }
@@ -38,37 +40,25 @@ export async function benchPauses(scratch: string): Promise<Row[]> {
   return [...rows, { ...others[0], label: `each of the other ${others.length}, at most` }];
 }
 
-/**
- * Measures the pauses on copies of a bus.
- *
- * @param grown the directory that `buildGrownBus` has filled
- * @param pattern selects operations by their ids, control messages by their types, and `retention` and `tokens`
- */
-export async function* measurePauses(grown: string, scratch: string, pattern = /./): AsyncGenerator<Pause> {
-  const start = (options?: readonly string[]) => ProbedHub.start(grown, scratch, options);
+/** Measures the pauses on copies of the bus that `buildGrownBus` has written into a directory. */
+async function* measurePauses(grown: string): AsyncGenerator<Pause> {
   for (const token of Object.keys(CALLERS)) {
-    yield* measureHttp(start, token, pattern);
-    yield* measureControl(start, token, pattern);
+    yield* measureHttp(grown, token);
+    yield* measureControl(grown, token);
   }
-  if (pattern.test("retention")) {
-    await using hub = await start(RETENTION);
-    const operation = "retention with two rules by topic";
-    yield { operation, call: operation, ms: await hub.measurePause(() => awaitRetention(hub)) };
-  }
-  if (pattern.test("tokens")) {
-    await using hub = await start();
-    const operation = "a reload of the tokens";
-    yield { operation, call: operation, ms: await hub.measurePause(() => addToken(hub)) };
+  for (const { operation, options, run } of CHORES) {
+    await using hub = await ProbedHub.start(grown, options);
+    yield { operation, call: operation, ms: await hub.measurePause(() => run(hub)) };
   }
 }
 
-async function* measureHttp(start: () => Promise<ProbedHub>, token: string, pattern: RegExp): AsyncGenerator<Pause> {
+async function* measureHttp(grown: string, token: string): AsyncGenerator<Pause> {
   let hub: ProbedHub | undefined;
   try {
-    for (const [id, { method, route }] of await readOperations(hub = await start())) {
+    for (const { id, method, route } of await readOperations(hub = await ProbedHub.start(grown))) {
       for (const { path, body, type, label, needsFullToken, isDestructive } of HTTP_CALLS[id]) {
-        if (!pattern.test(id) || (needsFullToken && token !== "full")) continue;
-        const current = hub ??= await start();
+        if (needsFullToken && token !== "full") continue;
+        const current = hub ??= await ProbedHub.start(grown);
         await prepareOperation(current, token, id);
         const target = await fillIn(current, token, path);
         const init = {
@@ -93,20 +83,15 @@ async function* measureHttp(start: () => Promise<ProbedHub>, token: string, patt
   }
 }
 
-/** @throws {Error} If the hub has other operations than the benchmark. */
-async function readOperations(hub: ProbedHub): Promise<Operations> {
+/** Returns the operations in the order of `HTTP_CALLS`. A test checks that each has its calls there. */
+async function readOperations(hub: ProbedHub) {
   const document: { paths: Record<string, Record<string, { operationId: string }>> } =
     await (await hub.request("full", "GET", "/openapi.json?forms=all")).json();
   const operations = Object.entries(document.paths).flatMap(([route, methods]) =>
     Object.entries(methods).map(([method, { operationId: id }]) => ({ id, method: method.toUpperCase(), route }))
   );
   const ids = Object.keys(HTTP_CALLS);
-  const unmatched = new Set(ids).symmetricDifference(new Set(operations.map(({ id }) => id)));
-  if (unmatched.size > 0) {
-    throw new Error(`cannot measure ${[...unmatched].join(", ")}: give each operation of the hub a row in HTTP_CALLS`);
-  }
-  operations.sort((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id));
-  return new Map(operations.map((operation) => [operation.id, operation]));
+  return operations.sort((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id));
 }
 
 async function prepareOperation(hub: ProbedHub, token: string, id: string): Promise<void> {
@@ -132,11 +117,9 @@ async function fillIn(hub: ProbedHub, token: string, text: string): Promise<stri
   return text === placeholder ? value : text.replace(placeholder, encodeURIComponent(value));
 }
 
-async function* measureControl(start: () => Promise<ProbedHub>, token: string, pattern: RegExp): AsyncGenerator<Pause> {
-  const types = listClientMessageTypes().filter(isClientMessageType).filter((type) => pattern.test(type));
-  if (types.length === 0) return;
-  await using hub = await start();
-  for (const type of types) {
+async function* measureControl(grown: string, token: string): AsyncGenerator<Pause> {
+  await using hub = await ProbedHub.start(grown);
+  for (const type of listClientMessageTypes().filter(isClientMessageType)) {
     for (const { payload, answer, label = "", needsJob } of CONTROL_CALLS[type]) {
       using socket = await HubSocket.open(hub.url, token);
       const { job } = needsJob ? await socket.ask("__work", { group: "orders", topic: "order.>" }, "__job") : {};

@@ -24,9 +24,9 @@ export class ProbedHub implements AsyncDisposable {
     this.#server = server;
   }
 
-  /** Copies the files of `buildGrownBus` into a new folder of `scratch`, and serves them. */
-  static async start(grown: string, scratch: string, options: readonly string[] = []): Promise<ProbedHub> {
-    const directory = Deno.makeTempDirSync({ dir: scratch });
+  /** Copies the files of `buildGrownBus` into a new folder beside them, and serves them. */
+  static async start(grown: string, options: readonly string[] = []): Promise<ProbedHub> {
+    const directory = Deno.makeTempDirSync({ dir: grown });
     for (const name of ["bus.db", "tokens"]) Deno.copyFileSync(`${grown}/${name}`, `${directory}/${name}`);
     const access = ["--tokens", `${directory}/tokens`, "--limit", LIMITS];
     const command = [...OLLIE, "hub", "-l", "0", "--no-sync", ...access, ...options, `sqlite:${directory}/bus.db`];
