@@ -195,7 +195,7 @@ export class Schedules implements DelayedEvents {
     }
   }
 
-  /** Publishes the events when they are due, until {@linkcode stop}. Without `polls`, it looks once for each call. */
+  /** Publishes the events when they are due, until {@linkcode stop}. Without `polls`, only those that are due now. */
   start({ polls } = { polls: true }): void {
     if (!this.#polls) this.wake();
     this.#polls = polls;

@@ -8,7 +8,7 @@
 /** A query that yields after each step. Other processes may commit between two steps, unless it runs in a snapshot. */
 export type Steps<Result> = Generator<undefined, Result>;
 
-/** Number of rows, or of topics, in a long step. It takes about half a millisecond. No result depends on this. */
+/** Number of rows, or of topics, in a long step. It takes a few milliseconds at most. No result depends on this. */
 export const STEP_SIZE = 256;
 
 /** Number of short steps that take as long as a long one. A short step is one statement that reads few rows. */

@@ -83,7 +83,7 @@ export class StoreUpkeep implements Upkeep {
     return this.#add(this.#servers, { getPosition });
   }
 
-  /** @param until the subscription's end. With one, it removes no events. With `"now"`, it also starts no timer */
+  /** @param until the subscription's end. Only one without an end makes the bus remove expired events */
   addSubscriber(until: RawSubscribeOptions["until"]): Disposable {
     return this.#add(this.#subscribers, { until });
   }

@@ -183,7 +183,10 @@ export class EventIndex extends EventTable<IndexDatabase> {
     this.database.write(() => updates.forEach((values) => this.database.run(sql, ...values)));
   }
 
-  /** Adds to the retained events each unreadable one that may have replaced them, so that its reader gets an error. */
+  /**
+   * Adds to the retained events each unreadable one that may have replaced them, so that its reader gets an error. Its
+   * topic may not match.
+   */
   override *findLatest(filters: readonly string[], upTo: number, scope?: "all" | "retained") {
     const rows = yield* super.findLatest(filters, upTo, scope);
     if (scope !== "retained") return rows;
