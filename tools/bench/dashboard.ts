@@ -7,7 +7,8 @@
 import type { Browser, Page } from "playwright-core";
 import { OFFER } from "../../lib/protocols/hub/agreement.ts";
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
-import { CLI, DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
+import { OLLIE } from "../../tests/support/ollie.ts";
+import { formatThousands, median, type Row } from "./measure.ts";
 import { Server } from "./server.ts";
 
 const ROUNDS = 5;
@@ -94,7 +95,7 @@ async function openPage(
   path: string,
   waitUntilReceiving: (page: Page) => Promise<void>,
 ): Promise<() => Promise<FrameStats>> {
-  const command = [...DENO_RUN, "--allow-net", CLI, "hub", "--listen", "127.0.0.1:0"];
+  const command = [...OLLIE, "hub", "--listen", "127.0.0.1:0"];
   const { port } = stack.use(await Server.start(command, "stderr"));
   const browser = await startBrowser();
   stack.defer(() => browser.close());

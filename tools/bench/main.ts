@@ -1,8 +1,10 @@
 /**
  * Runs the benchmarks. `deno task bench hub redis` prints the tables of some parts, and `deno task bench` those of all.
- * `deno task bench --write` also writes them into docs/benchmarks.md.
+ * `deno task bench --write` also writes them into docs/benchmarks.md. Each part runs the executable of the current
+ * source, or the one that the variable OLLIE names.
  */
 import { fileURLToPath } from "node:url";
+import { compileOllie } from "../release/executable.ts";
 import { interruptSignal, runInterruptibly, sleep } from "./interrupt.ts";
 import { createTemporaryDirectory, execute } from "./measure.ts";
 import { PARTS } from "./parts.ts";
@@ -21,6 +23,12 @@ async function main(): Promise<number> {
   if (names.some((name) => !all.includes(name))) {
     console.error(`cannot run "${names.join(" ")}": give --write alone, or some of these parts: ${all.join(", ")}`);
     return 2;
+  }
+  using build = createTemporaryDirectory();
+  if (!Deno.env.has("OLLIE")) {
+    if (!await compileOllie(`${build.path}/ollie`)) return 1;
+    // The processes of the parts inherit the variable.
+    Deno.env.set("OLLIE", `${build.path}/ollie`);
   }
   const report = async (section: string, text: string) => {
     console.log(`${section}\n\n${text}\n`);

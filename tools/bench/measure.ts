@@ -1,9 +1,6 @@
 /** Functions for all benchmarks: they run contenders in turn and summarise the results. */
 import { fileURLToPath } from "node:url";
 
-/** The source of the executable. */
-export const CLI = fileURLToPath(new URL("../../cli.ts", import.meta.url));
-
 /** The command with which the tasks of deno.json run a program. */
 export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
