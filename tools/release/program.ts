@@ -38,11 +38,13 @@ export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-worker-options"];
  * Makes V8 collect garbage sooner. By default, its young generation takes 64 MB, and the old one grows to four times
  * the live objects. A busy server keeps all of that. For so small a generation, helper threads only cost time.
  * Events that wait for a commit survive a collection. With pretenuring, V8 would then allocate all further ones in the
- * old generation, where they stay until a full collection.
+ * old generation, where they stay until a full collection. With a smaller young generation at its start, a short command
+ * would spend a twentieth of its time on collections.
  *
  * By default, the heap may take only a quarter of the memory, which the ceilings of a server could exceed.
  */
 const HEAP_FLAGS = "--v8-flags=" + [
+  "--min-semi-space-size=4",
   "--max-semi-space-size=4",
   "--heap-growing-percent=50",
   "--no-parallel-scavenge",

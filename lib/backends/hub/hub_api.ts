@@ -21,7 +21,7 @@ import {
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { errorMessage, errorReason, hasCode } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
 import { classifyHttpRefusal, formatHttpRefusal, type HubResponse } from "./http_request.ts";
@@ -92,6 +92,9 @@ class HubApi {
 
 /** Number of ids in a request. A hub limits the size of its body, and must answer before the timeout. */
 const MAX_IDS_PER_REQUEST = 1000;
+
+/** Matches the count and the reason in the message of `createRetryError`. An error of a hub has no other fields. */
+const RETRY_CONFLICT_PATTERN = / of the group \S+(?: \(retried: (\d+)\))?: (.*)/;
 
 /** The work groups of one hub. */
 export class HubGroups implements RawWorkGroups {
@@ -182,7 +185,7 @@ export class HubGroups implements RawWorkGroups {
     if (restart === false) query.set("restart", "false");
     const path = `${formatGroupPath(group)}/${action}?${query}`;
     const ids = requestedIds ?? (await this.jobs(group, ["dead"])).map(({ id }) => id);
-    let conflict: BusError | undefined;
+    let conflictReason: string | undefined;
     let count = 0;
     for (let offset = 0; offset < ids.length; offset += MAX_IDS_PER_REQUEST) {
       const body = ids.slice(offset, offset + MAX_IDS_PER_REQUEST).join("\n");
@@ -190,13 +193,15 @@ export class HubGroups implements RawWorkGroups {
         count += (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
       } catch (error) {
         // A job whose event was removed must not stop the later batches.
-        if (!(error instanceof BusError && error.code === "conflict") || ids.length <= MAX_IDS_PER_REQUEST) throw error;
-        conflict ??= error;
+        const conflict = hasCode(error, "conflict") && RETRY_CONFLICT_PATTERN.exec(errorMessage(error));
+        if (!conflict || ids.length <= MAX_IDS_PER_REQUEST) throw error;
+        count += Number(conflict[1] ?? 0);
+        conflictReason ??= conflict[2];
       }
     }
-    if (conflict === undefined) return count;
-    const note = `that is about one batch of ${MAX_IDS_PER_REQUEST} jobs, and the other batches were sent as well`;
-    throw new BusError("conflict", `${conflict.message}; ${note}`, { cause: conflict });
+    if (conflictReason === undefined) return count;
+    const jobs = `${ids.length - count} of the jobs of the group ${group} (retried: ${count})`;
+    throw new BusError("conflict", `cannot retry ${jobs}: ${conflictReason}`);
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */

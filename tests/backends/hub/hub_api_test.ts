@@ -45,13 +45,13 @@ for (const action of ["retry", "drop"] as const) {
   });
 }
 
-Deno.test("a retry goes on after batches with removed events, and reports the first", async () => {
+Deno.test("a retry goes on after batches with removed events, and reports the counts of all", async () => {
   const topics = Array.from({ length: 2001 }, (_, index) => [0, 1, 1500].includes(index) ? "mail.lost" : "mail.new");
   await using served = await serveDeadJobs(topics);
   await pruneDatabase(served.path, { rules: [{ filter: "mail.lost", keep: 0 }], force: true });
   await assert.rejects(served.groups.retry("g"), {
     code: "conflict",
-    message: /: cannot retry the job \S+ and 1 more of the group g \(retried: 998\): the event was removed.*one batch/,
+    message: /^cannot retry 3 of the jobs of the group g \(retried: 1998\): the event was removed/,
   });
   assert.equal((await served.bus.groups.jobs("g", ["dead"])).length, 3);
 });
