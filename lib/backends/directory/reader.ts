@@ -25,7 +25,8 @@ export class DirectoryReader implements TableReader {
   readonly ids = FILE_NAME_ID_FORMAT;
   readonly follower: DirectoryFollower;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
-  readonly #subscriptionQueries = new Set<LogQuery>();
+  /** The subscriptions, each with the last index that was complete for it. */
+  readonly #subscriptionQueries = new Map<LogQuery, EventIndex | undefined>();
   #activeIndexQueries = 0;
   /** Keeps the follower running without a subscription, until it aborts. */
   #followSignal: AbortSignal | undefined;
@@ -43,7 +44,7 @@ export class DirectoryReader implements TableReader {
    * @throws {BusError} If the directory cannot be read.
    */
   async add(query: LogQuery, needsUpdate: boolean): Promise<void> {
-    this.#subscriptionQueries.add(query);
+    this.#subscriptionQueries.set(query, this.follower.index);
     if (query.isLive) this.follower.follow();
     if (needsUpdate || !this.follower.isFollowing) await this.#updateFor(query);
   }
@@ -67,8 +68,9 @@ export class DirectoryReader implements TableReader {
   }
 
   /** Updates the index. While new events cannot be synced, a live subscription waits, and any other one fails. */
-  #updateFor({ isLive, signal }: LogQuery): Promise<void> {
-    return isLive ? this.follower.updateWhenSynced(signal) : this.follower.update();
+  async #updateFor(query: LogQuery): Promise<void> {
+    await (query.isLive ? this.follower.updateWhenSynced(query.signal) : this.follower.update());
+    if (this.#subscriptionQueries.has(query)) this.#subscriptionQueries.set(query, this.follower.index);
   }
 
   async confirmRows(query: LogQuery, select: (table: EventTable) => AsyncIterable<Row>): Promise<void> {
@@ -96,7 +98,9 @@ export class DirectoryReader implements TableReader {
     const { isLive, signal } = query;
     for (;; await sleep(INITIAL_RETRY_DELAY_MS, signal)) {
       signal.throwIfAborted();
-      if (follower.index === undefined) await this.#updateFor(query);
+      // An index that has replaced another one may be empty yet.
+      const isComplete = follower.index !== undefined && follower.index === this.#subscriptionQueries.get(query);
+      if (!isComplete) await this.#updateFor(query);
       const { index, stallReason } = follower;
       if (!isLive && index === undefined) this.checkStall();
       if (index === undefined && stallReason === undefined) return undefined;

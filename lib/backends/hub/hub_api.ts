@@ -184,7 +184,9 @@ export class HubGroups implements RawWorkGroups {
     if (deadOnly || requestedIds === undefined) query.set("state", "dead");
     if (restart === false) query.set("restart", "false");
     const path = `${formatGroupPath(group)}/${action}?${query}`;
-    const ids = requestedIds ?? (await this.jobs(group, ["dead"])).map(({ id }) => id);
+    let ids = requestedIds ?? (await this.jobs(group, ["dead"])).map(({ id }) => id);
+    // A script may have named an event's file so that its id does not survive as a line.
+    if (requestedIds === undefined && ids.some((id) => /\n|\s$/.test(id))) ids = ["*"];
     let conflictReason: string | undefined;
     let count = 0;
     for (let offset = 0; offset < ids.length; offset += MAX_IDS_PER_REQUEST) {

@@ -1,7 +1,7 @@
 /** A hub's client changes all dead jobs in batches, with the same result as on the hub's store. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { awaitReady, takeJob } from "../../support/reading.ts";
@@ -54,4 +54,17 @@ Deno.test("a retry goes on after batches with removed events, and reports the co
     message: /^cannot retry 3 of the jobs of the group g \(retried: 1998\): the event was removed/,
   });
   assert.equal((await served.bus.groups.jobs("g", ["dead"])).length, 3);
+});
+
+Deno.test("a retry of all dead jobs includes those whose ids do not fit in a line", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  const { id } = await bus.publish("mail", "");
+  for (const ending of [" ", "\nx"]) Deno.writeTextFileSync(`${directory.path}/events/${id}${ending}`, "");
+  const jobs = bus.work("g");
+  for (let count = 0; count < 3; count++) await (await takeJob(jobs)).fail();
+  await jobs.return();
+  await using hub = await serveHub(bus, { port: 0 });
+  await using client = new HubBus(hub.url.replace("http", "ws"));
+  assert.equal(await client.groups.retry("g"), 3);
 });

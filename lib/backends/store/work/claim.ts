@@ -19,7 +19,7 @@ import { selectUncovered } from "../../../core/work/group_filters.ts";
 import { isWorkerLoss } from "../../../core/work/rules.ts";
 import { DEFAULT_RETRIES, type Rate } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { parseEpochMs } from "../../../platform/time/clock.ts";
+import { parseEpochMs, realTime } from "../../../platform/time/clock.ts";
 import type { JobBacklog } from "./backlog.ts";
 import type { EventPage, GroupDatabase } from "./group_host.ts";
 import { type Group, hasJobs, type JobRow, listJobs, listNumberedJobs, SELECT_JOB_JSON } from "./job_tables.ts";
@@ -49,6 +49,9 @@ const MAX_PREFETCH_BYTES = 256 * 1024;
 
 /** Maximum steps of a search in one claim. Each takes a few milliseconds at most. */
 const MAX_SEARCH_STEPS = 8;
+
+/** Time after which a claim leaves its other subsets to the next one, in milliseconds. Each may pass many events. */
+const MAX_CLAIM_MS = 50;
 
 /** Maximum number of pages that a group reads ahead for one job. So a job begins, however fast events arrive. */
 const MAX_PAGES_PER_JOB = 32;
@@ -98,6 +101,8 @@ export interface ClaimMemory {
   prefersRetry: boolean;
   /** Number of pages that the group has read ahead for its next job. */
   pagesRead: number;
+  /** The index of the subset at which the last claim has run out of time; otherwise 0. */
+  firstSubset: number;
 }
 
 /** The store, as the claim of one group uses it. */
@@ -133,8 +138,17 @@ export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Cl
   const formatSubsetKey = ({ filters = group.filters }: Demand) =>
     selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
   const claims = [ahead];
-  for (const subsetDemands of Map.groupBy(demands, formatSubsetKey).values()) {
-    claims.push(new SubsetClaim(context, subsetDemands, ahead.page).run());
+  const subsets = [...Map.groupBy(demands, formatSubsetKey).values()];
+  const [{ firstSubset }, endsAt] = [context.memory, realTime.now() + MAX_CLAIM_MS];
+  context.memory.firstSubset = 0;
+  for (let count = 0; count < subsets.length; count++) {
+    const index = (firstSubset + count) % subsets.length;
+    if (count > 0 && realTime.now() > endsAt) {
+      context.memory.firstSubset = index;
+      claims.push({ jobs: [], until: context.now });
+      break;
+    }
+    claims.push(new SubsetClaim(context, subsets[index], ahead.page).run());
   }
   const jobs = claims.flatMap(({ jobs }) => jobs);
   const untils = claims.flatMap(({ until }) => until ?? []);

@@ -1,0 +1,30 @@
+/** A read whose index is removed goes on only when the new one is complete. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { Client, runFor } from "../../../../lib/platform/async/fair_share.ts";
+import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
+import { replaceMethod } from "../../../support/replace.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { PausedAccount } from "../../../support/turns.ts";
+
+Deno.test("a read finds its events when another subscription is rebuilding the index", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await bus.publishBatch(Array(2000).fill({ topic: "other", payload: "" }));
+  await bus.publish("color", "red");
+  const read = (filter: string) =>
+    Array.fromAsync(bus.subscribe(filter, { from: "latest", until: "now" }), (event) => event.text());
+  await read("none");
+  using account = new PausedAccount();
+  const colors = runFor(new Client(account), () => read("color"));
+  await read("none");
+
+  Deno.removeSync(`${directory.path}/index`, { recursive: true });
+  const { add } = EventIndex.prototype;
+  using _ = replaceMethod(EventIndex.prototype, "add", function (this: EventIndex, ...names: Parameters<typeof add>) {
+    account[Symbol.dispose]();
+    return add.apply(this, names);
+  });
+  await read("none");
+  assert.deepEqual(await colors, ["red"]);
+});
