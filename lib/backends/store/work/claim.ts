@@ -101,8 +101,6 @@ export interface ClaimMemory {
   prefersRetry: boolean;
   /** Number of pages that the group has read ahead for its next job. */
   pagesRead: number;
-  /** The index of the subset at which the last claim has run out of time; otherwise 0. */
-  firstSubset: number;
 }
 
 /** The store, as the claim of one group uses it. */
@@ -138,17 +136,15 @@ export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Cl
   const formatSubsetKey = ({ filters = group.filters }: Demand) =>
     selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
   const claims = [ahead];
-  const subsets = [...Map.groupBy(demands, formatSubsetKey).values()];
-  const [{ firstSubset }, endsAt] = [context.memory, realTime.now() + MAX_CLAIM_MS];
-  context.memory.firstSubset = 0;
-  for (let count = 0; count < subsets.length; count++) {
-    const index = (firstSubset + count) % subsets.length;
-    if (count > 0 && realTime.now() > endsAt) {
-      context.memory.firstSubset = index;
+  const { sql } = context.database;
+  const [endsAt, changes] = [realTime.now() + MAX_CLAIM_MS, sql.countChanges()];
+  for (const subsetDemands of Map.groupBy(demands, formatSubsetKey).values()) {
+    // Without a change, the next claim would only repeat this one.
+    if (claims.length > 1 && realTime.now() > endsAt && sql.countChanges() > changes) {
       claims.push({ jobs: [], until: context.now });
       break;
     }
-    claims.push(new SubsetClaim(context, subsets[index], ahead.page).run());
+    claims.push(new SubsetClaim(context, subsetDemands, ahead.page).run());
   }
   const jobs = claims.flatMap(({ jobs }) => jobs);
   const untils = claims.flatMap(({ until }) => until ?? []);
