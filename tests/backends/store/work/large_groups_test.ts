@@ -46,7 +46,7 @@ for (const [kind, length] of [["sqlite:", 20_000], ["", 1200], ["mem:", 1200]] a
 
 Deno.test("a new filter begins after the passed events, also if they resemble those of the group", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false, log() {} });
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { log() {} });
   const old = await awaitReady(bus.work("g", "a.*.c:*"));
   await publishMany(bus, 4200, (id) => `a.b.b.c:${id}`);
   await old.return();
