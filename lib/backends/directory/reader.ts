@@ -25,8 +25,9 @@ export class DirectoryReader implements TableReader {
   readonly ids = FILE_NAME_ID_FORMAT;
   readonly follower: DirectoryFollower;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
-  /** The subscriptions, each with the last index that was complete for it. */
-  readonly #subscriptionQueries = new Map<LogQuery, EventIndex | undefined>();
+  readonly #subscriptionQueries = new Set<LogQuery>();
+  /** The index at the end of the last update. One that has replaced it may be empty yet. */
+  #updatedIndex: EventIndex | undefined;
   #activeIndexQueries = 0;
   /** Keeps the follower running without a subscription, until it aborts. */
   #followSignal: AbortSignal | undefined;
@@ -44,7 +45,7 @@ export class DirectoryReader implements TableReader {
    * @throws {BusError} If the directory cannot be read.
    */
   async add(query: LogQuery, needsUpdate: boolean): Promise<void> {
-    this.#subscriptionQueries.set(query, this.follower.index);
+    this.#subscriptionQueries.add(query);
     if (query.isLive) this.follower.follow();
     if (needsUpdate || !this.follower.isFollowing) await this.#updateFor(query);
   }
@@ -68,9 +69,9 @@ export class DirectoryReader implements TableReader {
   }
 
   /** Updates the index. While new events cannot be synced, a live subscription waits, and any other one fails. */
-  async #updateFor(query: LogQuery): Promise<void> {
-    await (query.isLive ? this.follower.updateWhenSynced(query.signal) : this.follower.update());
-    if (this.#subscriptionQueries.has(query)) this.#subscriptionQueries.set(query, this.follower.index);
+  async #updateFor({ isLive, signal }: LogQuery): Promise<void> {
+    await (isLive ? this.follower.updateWhenSynced(signal) : this.follower.update());
+    this.#updatedIndex = this.follower.index;
   }
 
   async confirmRows(query: LogQuery, select: (table: EventTable) => AsyncIterable<Row>): Promise<void> {
@@ -98,9 +99,9 @@ export class DirectoryReader implements TableReader {
     const { isLive, signal } = query;
     for (;; await sleep(INITIAL_RETRY_DELAY_MS, signal)) {
       signal.throwIfAborted();
-      // An index that has replaced another one may be empty yet.
-      const isComplete = follower.index !== undefined && follower.index === this.#subscriptionQueries.get(query);
-      if (!isComplete) await this.#updateFor(query);
+      // A live subscription need not wait for a new index to fill, since its tail reports the rows as they come.
+      const mayLackEvents = !isLive && follower.index !== this.#updatedIndex;
+      if (follower.index === undefined || mayLackEvents) await this.#updateFor(query);
       const { index, stallReason } = follower;
       if (!isLive && index === undefined) this.checkStall();
       if (index === undefined && stallReason === undefined) return undefined;

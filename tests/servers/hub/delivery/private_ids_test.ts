@@ -67,8 +67,10 @@ Deno.test("a client gets no gap for removed events that it may not receive", asy
   await using bus = new DirectoryBus(path);
   await using hub = await serveWithTokens(directory.path);
   const after = await firstId(hub, "reads-all", "%3E");
+  using witness = await subscribed(hub, "reads-x", { replay: 0 });
   await bus.publish("direct:bob", "secret");
   const { id } = await bus.publish("x", "1");
+  await witness.peer.hear();
   await pruneDirectory(path, { keep: 1 });
   using client = await subscribed(hub, "reads-all", { after }, ">");
   assert.equal(client.said.at, id);
