@@ -1,5 +1,6 @@
 /** On a bus with thousands of topics, the cost of a request follows its answer. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
@@ -131,6 +132,13 @@ async function measureTurns(request: () => Promise<unknown>): Promise<number[]> 
   return lengths;
 }
 
+const sum = (lengths: number[]) => lengths.reduce((a, b) => a + b);
+
+/** Returns the length of the texts that SQLite returns for a replay. */
+async function measureReplay(bus: RawBus, filter: string): Promise<number> {
+  return sum(await measureTurns(() => Array.fromAsync(bus.subscribe(filter, { from: "start", until: "now" }))));
+}
+
 Deno.test("a search with 100 wildcards pauses, and reads no more than one with 20", async (t) => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
@@ -138,7 +146,6 @@ Deno.test("a search with 100 wildcards pauses, and reads no more than one with 2
   await bus.publishBatch(
     Array.from({ length: 10_000 }, (_, n) => ({ topic: `a.${n}.message`, payload: "x", options })),
   );
-  const sum = (lengths: number[]) => lengths.reduce((a, b) => a + b);
   for (const from of ["start", "latest", "retained", { last: 10 }] as const) {
     await t.step(JSON.stringify(from), async () => {
       const search = (length: number) => {
@@ -150,4 +157,35 @@ Deno.test("a search with 100 wildcards pauses, and reads no more than one with 2
       assert(Math.max(...many) < sum(many) / 4, `one turn has read ${Math.max(...many)} of ${sum(many)} characters`);
     });
   }
+});
+
+Deno.test("a search ends with its subscription", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await publishMany(bus, 10_000, (n) => `a.${n}.message`);
+  const alone = await measureReplay(bus, "a.*");
+  const cancelled = bus.subscribe("a.*", { from: "start", until: "now" });
+  await cancelled.ready;
+  await setImmediate();
+  await cancelled.return();
+  const after = await measureReplay(bus, "a.*");
+  assert(after < 1.1 * alone, `${after} characters instead of ${alone}`);
+});
+
+Deno.test("a wildcard for a busy type does not look its topics up", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await publishMany(bus, 10_000, (n) => `a.${n}.${n % 2 ? "message" : "state"}`);
+  const [busy, all] = [await measureReplay(bus, "a.*.message"), await measureReplay(bus, ">")];
+  assert(busy < 1.15 * all, `${busy} characters, and ${all} for all events`);
+});
+
+Deno.test("a wildcard for a quiet type with 1,800 topics does not scan the other events", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await publishMany(bus, 10_000, () => "other");
+  await publishMany(bus, 1800, (n) => `a.${n}.message`);
+  const length = await measureReplay(bus, "a.*");
+  // The id and the name of a topic have about 22 characters.
+  assert(length < 25 * 1800, `${length} characters`);
 });
