@@ -172,6 +172,20 @@ Deno.test("a search ends with its subscription", async () => {
   assert(after < 1.1 * alone, `${after} characters instead of ${alone}`);
 });
 
+Deno.test("a replay does not wait behind the searches for the latest events", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
+  await publishMany(bus, 3000, (n) => `a.${n}.message`);
+  using _clock = steppedClock(0.1);
+  let ended = 0;
+  const searches = Array.from({ length: 24 }, () => bus.subscribe(">", { from: "latest", until: "now" }).ready);
+  for (const search of searches) search.then(() => ended++, () => {});
+  // By then, eight searches run, and eight more wait for their slots.
+  await Promise.all(searches.slice(0, 8));
+  await Array.fromAsync(bus.subscribe("a.*", { from: "start", until: "now" }));
+  assert.equal(ended, 8);
+});
+
 Deno.test("a wildcard for a busy type does not look its topics up", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });

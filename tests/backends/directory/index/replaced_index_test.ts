@@ -1,8 +1,10 @@
-/** A read whose index is removed goes on only when the new one is complete. */
+/** A read whose index is removed goes on only when the new one is complete. A live subscription need not wait. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { Client, runFor } from "../../../../lib/platform/async/fair_share.ts";
+import { DirectoryFollower } from "../../../../lib/backends/directory/follower.ts";
 import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
+import { until } from "../../../support/deadline.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { PausedAccount } from "../../../support/turns.ts";
@@ -27,4 +29,22 @@ Deno.test("a read finds its events when another subscription is rebuilding the i
   });
   await read("none");
   assert.deepEqual(await colors, ["red"]);
+});
+
+Deno.test("a live subscription reads a new index without waiting for a further update", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  await using events = bus.subscribe("color");
+  const next = events.next();
+  await until("the subscription to catch up", () => events.caughtUp === true);
+
+  let queries = 0;
+  const { update } = DirectoryFollower.prototype;
+  using _ = replaceMethod(DirectoryFollower.prototype, "update", function (this: DirectoryFollower, purpose) {
+    if (purpose !== "poll") queries++;
+    return update.call(this, purpose);
+  });
+  await using publisher = new DirectoryBus(`${directory.path}/bus`);
+  await publisher.publish("color", "red");
+  assert.deepEqual([(await next).value?.text(), queries], ["red", 0]);
 });

@@ -55,6 +55,18 @@ Deno.test("a new filter begins after the passed events, also if they resemble th
   assert.equal((await takeJob(jobs)).text(), "new");
 });
 
+Deno.test("a new filter is not said to begin with the next event while a stored one may match", async () => {
+  using directory = temporaryDirectory();
+  const lines: string[] = [];
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { log: (line) => lines.push(line) });
+  await joinAndLeave(bus, "g", "a");
+  await bus.publish("a", "");
+  await bus.publishBatch(Array.from({ length: 20_000 }, (_, id) => ({ topic: `b.${id}.other`, payload: "" })));
+  await bus.publish("b.stored", "");
+  await joinAndLeave(bus, "g", "b.*");
+  assert.match(lines.join("\n"), /beginning with the first event that the group has not passed/);
+});
+
 Deno.test("a claim passes a limited number of events when its topics take long to find", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
