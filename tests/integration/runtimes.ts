@@ -28,4 +28,12 @@ export function installEventSource3(): string {
   return `${install(["eventsource@3.0.7"])}/eventsource`;
 }
 
-if (import.meta.main) installEventSource3();
+/** Installs the libraries that replace a browser's `EventSource`. Returns the directory with them. */
+export function installPolyfills(): string {
+  return install(["event-source-polyfill@1.0.31", "reconnecting-eventsource@1.6.5", "eventsource-polyfill@0.9.6"]);
+}
+
+if (import.meta.main) {
+  installEventSource3();
+  installPolyfills();
+}

@@ -29,8 +29,6 @@ export interface JwtOptions {
   readonly claim: string;
   /** The names in the file of tokens. A user who signs up under one of them must not become that client. */
   readonly reservedNames?: ReadonlySet<string>;
-  /** Called with the reason when a token is refused. */
-  readonly onRefused?: (reason: string) => void;
 }
 
 /** Maximum number of cached tokens. Checking a token takes much longer than finding it. */
@@ -89,9 +87,7 @@ export class JwtTokens implements TokenVerifier {
       return access;
     } catch (error) {
       if (error instanceof BusError) throw error;
-      const reason = explainRefusal(error);
-      this.#options.onRefused?.(reason);
-      onRefused?.(reason);
+      onRefused?.(explainRefusal(error));
       return undefined;
     }
   }

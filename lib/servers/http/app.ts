@@ -27,7 +27,7 @@ export interface AppOptions {
   readonly originPolicy: OriginPolicy;
   /** The path under which the routes are, such as `/bus`. */
   readonly prefix?: string;
-  /** Called with the reason when the policy refuses a request. A browser does not show it to its user. */
+  /** Called with the reason of each error response. Browsers and senders of webhooks do not show it to their users. */
   readonly onRefused?: (reason: string) => void;
   /** Formats an error. `@default` as a line of text */
   readonly format?: (error: HttpError) => Response;
@@ -50,6 +50,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
   app.onError((error, { req }) => {
     const failure = toHttpError(error, log);
+    onRefused?.(failure.message);
     const response = shouldReconnect(req.raw, failure) ? toEmptyEventStream(failure) : format(failure);
     response.headers.set(ERROR_CODE_HEADER, failure.code);
     return response;
@@ -62,10 +63,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
       throw new HttpError(404, `there is no ${url.pathname} here: each path begins with ${prefix}/`);
     }
     const refusal = originPolicy.findViolation(request, url);
-    if (refusal !== undefined) {
-      onRefused?.(refusal);
-      throw new HttpError(403, refusal);
-    }
+    if (refusal !== undefined) throw new HttpError(403, refusal);
     await next();
     const { status, headers } = context.res;
     if (status === 101) return;
@@ -156,8 +154,16 @@ function toEmptyEventStream({ message, headers }: HttpError): Response {
 function toTextResponse({ status, message, headers }: HttpError): Response {
   return createSizedResponse(`${message}\n`, {
     status,
-    headers: { "content-type": "text/plain; charset=utf-8", ...headers },
+    headers: { "content-type": declareUtf8("text/plain"), ...headers },
   });
+}
+
+/**
+ * Returns the `Content-Type` of a text. Without a charset, Python's `requests` reads an event stream as Latin-1, and
+ * Windows PowerShell even JSON.
+ */
+export function declareUtf8(mediaType: string): string {
+  return `${mediaType}; charset=utf-8`;
 }
 
 /** Minimum bytes of a body that many responses share. The constructor of `Response` would copy it. */
@@ -179,13 +185,10 @@ export function createSizedResponse(
   return new Response(content, { status: init.status, headers });
 }
 
-/** Returns a response that no cache may store. `type` is its media type. */
-export function createUncachedResponse(
-  body: string | Uint8Array,
-  type = "text/plain; charset=utf-8",
-  status = 200,
-): Response {
-  return createSizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
+/** Returns a text as a response that no cache may store. */
+export function createUncachedResponse(text: string | Uint8Array, mediaType = "text/plain", status = 200): Response {
+  const headers = { "content-type": declareUtf8(mediaType), "cache-control": "no-store" };
+  return createSizedResponse(text, { status, headers });
 }
 
 /** The headers of a stream. They keep proxies and compressing middleware from holding back its events. */

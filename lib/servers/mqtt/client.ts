@@ -39,7 +39,7 @@ const MQTT_SUBPROTOCOL = "mqtt";
 /**
  * Makes the only route of an MQTT server. It accepts a WebSocket; the `upgrade` of its peer receives the socket.
  *
- * @param report receives a message when the server refuses a page
+ * @param report receives a message when the server refuses a request
  */
 export function createWebSocketApp(
   originPolicy: OriginPolicy,
@@ -48,7 +48,7 @@ export function createWebSocketApp(
 ): App<WsSocket> {
   const app = createApp<WsSocket>({
     originPolicy,
-    onRefused: (reason) => report(`refuses a WebSocket: ${reason}`),
+    onRefused: (reason) => report(`refused a request: ${reason}`),
     log,
   });
   app.all("*", ({ req, env }) => {

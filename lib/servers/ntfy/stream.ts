@@ -8,7 +8,7 @@ import type { RawBus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import type { EventParts } from "../../core/event/event.ts";
-import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { encodeTerminalSafeJson } from "../../core/event/json.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -117,26 +117,30 @@ async function probeStartPosition(
   return await attempt(from);
 }
 
-const NDJSON = "application/x-ndjson; charset=utf-8";
-const formatJsonLine = (message: Message) => `${formatPortableJson(message)}\n`;
+const NDJSON = "application/x-ndjson";
+const utf8 = new TextEncoder();
+const encodeJsonLine = (message: Message) => encodeTerminalSafeJson(`${JSON.stringify(message)}\n`);
 
-type MessageFormatter = (message: Message) => string;
+type MessageEncoder = (message: Message) => Uint8Array;
 
-const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly write: MessageFormatter }>> = {
-  json: { contentType: NDJSON, write: formatJsonLine },
+const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly encode: MessageEncoder }>> = {
+  json: { contentType: NDJSON, encode: encodeJsonLine },
   // A WebSocket has pings.
-  ws: { contentType: NDJSON, write: (message) => message.event === "keepalive" ? "" : formatJsonLine(message) },
+  ws: {
+    contentType: NDJSON,
+    encode: (message) => message.event === "keepalive" ? new Uint8Array() : encodeJsonLine(message),
+  },
   sse: {
-    contentType: "text/event-stream; charset=utf-8",
-    write(message) {
-      const isControl = message.event === "open" || message.event === "keepalive";
-      return `${isControl ? `event: ${message.event}\n` : ""}data: ${formatJsonLine(message)}\n`;
+    contentType: "text/event-stream",
+    encode(message) {
+      const eventField = message.event === "open" || message.event === "keepalive" ? `event: ${message.event}\n` : "";
+      return encodeTerminalSafeJson(`${eventField}data: ${JSON.stringify(message)}\n\n`);
     },
   },
   // Messages without a text become empty lines.
   raw: {
-    contentType: "text/plain; charset=utf-8",
-    write: ({ message = "" }) => `${message.replace(/[\r\n]/g, " ")}\n`,
+    contentType: "text/plain",
+    encode: ({ message = "" }) => utf8.encode(`${message.replace(/[\r\n]/g, " ")}\n`),
   },
 };
 
@@ -149,8 +153,6 @@ export interface NtfyFormat extends StreamFormat {
 export function isStreamFormatName(name: string): boolean {
   return Object.hasOwn(FORMATS, name);
 }
-
-const utf8 = new TextEncoder();
 
 /**
  * Returns the stream format with a name.
@@ -166,16 +168,16 @@ export function createStreamFormat(
   isPoll: boolean,
   warn: (kind: string, message: string) => void,
 ): NtfyFormat {
-  const { contentType, write } = FORMATS[name];
+  const { contentType, encode } = FORMATS[name];
   const reportMissed = (kind: string, reason: string) => {
     warn(kind, `a client has missed events: ${reason}`);
     return new Uint8Array();
   };
   return {
     contentType,
-    begin: () => utf8.encode(isPoll ? "" : write(createControlMessage("open", topics))),
-    heartbeat: () => utf8.encode(write(createControlMessage("keepalive", topics))),
-    event: (event) => utf8.encode(write(toNtfyMessage(event))),
+    begin: () => isPoll ? new Uint8Array() : encode(createControlMessage("open", topics)),
+    heartbeat: () => encode(createControlMessage("keepalive", topics)),
+    event: (event) => encode(toNtfyMessage(event)),
     gap: ({ message }) => reportMissed("gap", message),
     error: (_code, reason) => reportMissed("error", reason),
   };

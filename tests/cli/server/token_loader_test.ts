@@ -4,7 +4,7 @@ import { TokenLoader } from "../../../lib/cli/server/token_loader.ts";
 import { measuredBy } from "../../support/garbage.ts";
 
 Deno.test("a reload parses only the lines that have changed", async () => {
-  const loader = new TokenLoader("test", { keysCa: undefined, verbose: false });
+  const loader = new TokenLoader("test");
   const jwtClaims = { audience: "", claim: "" };
   const others = { tls: undefined, jwks: undefined, jwtSecret: undefined, jwtClaims };
   const load = async (text: string) => {
@@ -20,7 +20,7 @@ Deno.test("a reload parses only the lines that have changed", async () => {
 Deno.test("an unchanged line does not keep an earlier token file in memory", async () => {
   const held = await measuredBy(`
     import { TokenLoader } from ${JSON.stringify(import.meta.resolve("../../../lib/cli/server/token_loader.ts"))};
-    const loader = new TokenLoader("test", {});
+    const loader = new TokenLoader("test");
     const load = (text) => loader.load({ tokens: { file: "tokens", text } });
     const line = "1 a-user-with-a-long-name sub=a.long.enough.topic\\n";
     await load(line + "#" + "x".repeat(50e6));

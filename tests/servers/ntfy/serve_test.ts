@@ -70,6 +70,15 @@ Deno.test("a poll returns the stored messages in each format", async () => {
   assert.match(await get("b/sse?poll=1"), /^data: \{"id":.*\}\n\n$/);
 });
 
+Deno.test("each response declares its charset", async () => {
+  await using served = serveDirectory();
+  for (const path of ["a/json?poll=1", "a/sse?poll=1", "a/raw?poll=1", "v1/health", "a/unknown"]) {
+    const { headers, body } = await fetch(`${served.url}/${path}`);
+    await body?.cancel();
+    assert.match(headers.get("content-type") ?? "", /^[^;]+; charset=utf-8$/, path);
+  }
+});
+
 Deno.test("a stream begins with an open message, then has what is published", async () => {
   await using served = serveDirectory();
   const { headers, body } = await fetch(`${served.url}/a/json`);

@@ -370,6 +370,7 @@ export const SUBSCRIBE_MANY = {
       "ndjson",
     ),
     payload: PAYLOAD_ENCODING,
+    lastEventId: describeOptional(WORD, "The header `Last-Event-ID`, as libraries that replace `EventSource` send it."),
   }),
   headers: v.object({
     "Last-Event-ID": describeOptional(

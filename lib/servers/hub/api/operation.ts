@@ -11,6 +11,9 @@ import * as v from "./valibot.ts";
 /** Maximum characters of a wrong value that an error repeats. */
 const MAX_QUOTED_LENGTH = 100;
 
+/** Query parameters that libraries add by themselves: jQuery against caches, and `eventsource-polyfill` its options. */
+const IGNORED_PARAMETERS = ["_", "evs_buffer_size_limit"];
+
 /** The parameters in one part of a request. The message of each schema completes "NAME takes". */
 type ParameterSchema = v.GenericSchema & { readonly entries: v.ObjectEntries };
 
@@ -78,6 +81,7 @@ export function parseInput({ params, query, headers }: Operation, request: Reque
 function parseQuery(schema: ParameterSchema, url: string): unknown {
   const values: Record<string, string | string[]> = Object.create(null);
   for (const [name, text] of url.includes("?") ? new URL(url).searchParams : []) {
+    if (IGNORED_PARAMETERS.includes(name)) continue;
     const earlier = values[name];
     if (earlier === undefined) values[name] = isRepeatable(schema, name) ? [text] : text;
     else if (typeof earlier === "string") values[name] = [earlier, text];

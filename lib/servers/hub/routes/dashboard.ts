@@ -6,17 +6,18 @@
  */
 import served from "../../../dashboard/served.json" with { type: "json" };
 import { decodeBase64 } from "../../../platform/encoding/base64.ts";
+import { declareUtf8 } from "../../http/app.ts";
 import { createFileHandler } from "../../http/static_file.ts";
 import { GET_DASHBOARD_FILE, GET_SPOKE } from "../api/hub.ts";
 import type { Router } from "./router.ts";
 
 const { "spoke.js.br": SPOKE_BROTLI, ...FILES } = served;
 
-/** Content types by file name extension. */
-const CONTENT_TYPES: Readonly<Record<string, string>> = {
-  html: "text/html; charset=utf-8",
-  css: "text/css; charset=utf-8",
-  js: "text/javascript; charset=utf-8",
+/** Media types by file name extension. */
+const MEDIA_TYPES: Readonly<Record<string, string>> = {
+  html: "text/html",
+  css: "text/css",
+  js: "text/javascript",
   svg: "image/svg+xml",
 };
 
@@ -57,7 +58,7 @@ export function addStaticRoutes(router: Router, prefix: string, hasDashboard: bo
 
 function createHandler(name: string, text: string): (request: Request) => Promise<Response> {
   return createFileHandler(text, {
-    "content-type": CONTENT_TYPES[name.split(".")[1]],
+    "content-type": declareUtf8(MEDIA_TYPES[name.split(".")[1]]),
     "content-security-policy": CONTENT_SECURITY_POLICY,
     "referrer-policy": "no-referrer",
   }, name === "spoke.js" ? decodeBase64(SPOKE_BROTLI) : undefined);

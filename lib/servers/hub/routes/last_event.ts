@@ -6,13 +6,14 @@
  *
  * @module
  */
+import { isUtf8 } from "node:buffer";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
-import { type EventKey, isNewer, type RawEvent } from "../../../core/event/event.ts";
+import { type EventKey, isJsonMediaType, isNewer, type RawEvent } from "../../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
-import { createSizedResponse } from "../../http/app.ts";
+import { createSizedResponse, declareUtf8 } from "../../http/app.ts";
 import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
 import { matchesEntityTag } from "../../http/static_file.ts";
 import { CLOUD_EVENT_TYPE, type GET_LAST_EVENT, MAX_WAIT_SECONDS } from "../api/events.ts";
@@ -90,18 +91,22 @@ export function createEventResponse(event: RawEvent, source?: string): Response 
   const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
   if (source !== undefined) {
     return createSizedResponse(encodeCloudEvent(event, source), {
-      headers: { ...headers, "content-type": `${CLOUD_EVENT_TYPE}; charset=utf-8` },
+      headers: { ...headers, "content-type": declareUtf8(CLOUD_EVENT_TYPE) },
     });
   }
-  const { "content-type": declaredType, ...otherHeaders } = toResponseHeaders(event.headers);
-  const type = declaredType || (detectContentType(event.payload) ?? "application/octet-stream");
+  const eventHeaders = toResponseHeaders(event.headers);
   return createSizedResponse(event.payload, {
-    headers: {
-      ...otherHeaders,
-      ...headers,
-      "content-type": UNSAFE_TYPE.test(type) ? "text/plain; charset=utf-8" : type,
-    },
+    headers: { ...eventHeaders, ...headers, "content-type": resolveContentType(event.payload, eventHeaders) },
   });
+}
+
+/** Returns the `Content-Type` of a payload. A text in UTF-8 gets its charset, unless its publisher has named one. */
+function resolveContentType(payload: Uint8Array, headers: Readonly<Record<string, string>>): string {
+  const type = headers["content-type"] || (detectContentType(payload) ?? "application/octet-stream");
+  if (UNSAFE_TYPE.test(type)) return declareUtf8("text/plain");
+  // The type of a CloudEvent is one of its attributes, which must not change.
+  if ("ce-type" in headers || /charset=/i.test(type)) return type;
+  return (/^text\//i.test(type) || isJsonMediaType(type)) && isUtf8(payload) ? declareUtf8(type) : type;
 }
 
 /** Returns the cache validators for conditional requests. */

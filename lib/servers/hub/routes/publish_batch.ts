@@ -42,6 +42,8 @@ export interface BatchOptions extends ReadPublishOptions {
   readonly send: RawBus["publishBatch"];
   /** Receives internal errors. */
   readonly log: (message: string) => void;
+  /** Receives the reason of the line that decides the status. */
+  readonly onRefused: ((reason: string) => void) | undefined;
 }
 
 /** The options that a line inherits from its request. */
@@ -105,8 +107,10 @@ async function publishLines(
   }
   const status = worstFailure?.status ?? 200;
   const response = createUncachedResponse(encodeTerminalSafeJson(answers), "application/x-ndjson", status);
-  if (worstFailure !== undefined) response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
-  for (const [name, value] of Object.entries(worstFailure?.headers ?? {})) response.headers.set(name, value);
+  if (worstFailure === undefined) return response;
+  options.onRefused?.(worstFailure.message);
+  response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
+  for (const [name, value] of Object.entries(worstFailure.headers)) response.headers.set(name, value);
   return response;
 }
 

@@ -16,7 +16,7 @@ import { HttpError } from "../../../platform/network/http_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import type { Visitor } from "../../auth/visitor.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
-import { STREAM_HEADERS } from "../../http/app.ts";
+import { declareUtf8, STREAM_HEADERS } from "../../http/app.ts";
 import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
 import {
   type EventStream,
@@ -79,7 +79,8 @@ export async function serveEventStream(
     return createStreamResponse(stream, format, position);
   };
 
-  const lastId = headers["Last-Event-ID"] || undefined;
+  // The header is newer: a browser sends it when it reconnects to a URL that already has the parameter.
+  const lastId = decodeHeader(headers["Last-Event-ID"] ?? "") || query.lastEventId || undefined;
   try {
     // A bus in another process would refuse it too late, when the stream has begun.
     if (lastId === NO_POSITION) {
@@ -88,7 +89,7 @@ export async function serveEventStream(
         "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
       );
     }
-    return await open(lastId === undefined ? streamRequest.from : { after: decodeHeader(lastId) });
+    return await open(lastId === undefined ? streamRequest.from : { after: lastId });
   } catch (error) {
     if (!(error instanceof BusError) || lastId === undefined) throw error;
     // An EventSource does not reconnect after a refusal. So begin anew, and report that some may be
@@ -125,7 +126,7 @@ function createStreamResponse(
 ): Response {
   return new Response(stream.body, {
     headers: {
-      "content-type": contentType,
+      "content-type": declareUtf8(contentType),
       ...STREAM_HEADERS,
       // In percent-encoding, so that it can follow `after=` in a URL.
       ...position === undefined ? {} : { "ollie-position": encodeURIComponent(position) },

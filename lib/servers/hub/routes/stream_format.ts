@@ -8,7 +8,6 @@ import type { Position } from "../../../core/bus/position/position.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
-import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { appendFields, formatEnvelope } from "../../../protocols/hub/envelope.ts";
 import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
 import type { StreamFormat } from "../../http/event_stream.ts";
@@ -59,7 +58,8 @@ function encodeControlEvent<Type extends HubMessageType>(
   data: Omit<HubPayload<Type>, "ref">,
   position?: Position,
 ): Uint8Array {
-  return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
+  const fields = encodeTerminalSafeJson(`event: ${type}\ndata: ${JSON.stringify(data)}\n\n`);
+  return concatBytes([utf8.encode(formatIdField(position)), fields]);
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */

@@ -23,7 +23,7 @@ Deno.test("POST waits for a job and returns its payload and headers", async () =
   assert.deepEqual([status, text], [200, "red"]);
   assert.deepEqual(
     ["content-type", "ollie-header-x-size", "ollie-attempt", "etag"].map((name) => headers.get(name)),
-    ["text/color", "5", "1", '"1"'],
+    ["text/color; charset=utf-8", "5", "1", '"1"'],
   );
   assert.equal(decodeURIComponent(escape(headers.get("ollie-topic") ?? "")), "image.né");
   const job = headers.get("ollie-job");
@@ -36,7 +36,7 @@ Deno.test("POST returns a job as a line of JSON on request", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g", '{"n":1.0}');
   const { headers, text } = await hub.ask("POST", "/g?format=ndjson");
-  assert.equal(headers.get("content-type"), "application/x-ndjson");
+  assert.equal(headers.get("content-type"), "application/x-ndjson; charset=utf-8");
   const { job, time, ...line } = JSON.parse(text);
   assert.match(job, /^[\w-]{32,}$/);
   assert.match(time, /Z$/);

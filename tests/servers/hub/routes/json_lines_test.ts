@@ -36,7 +36,7 @@ Deno.test("a stream has an event on each line, as ollie sub -f json prints it, a
     events.push(await served.bus.publish("color", payload));
   }
   const response = await fetch(`${served.url}/sub/color?replay=all&until=now&format=ndjson`);
-  assert.equal(response.headers.get("content-type"), "application/x-ndjson");
+  assert.equal(response.headers.get("content-type"), "application/x-ndjson; charset=utf-8");
   const payloads = [
     '"payload":"red"',
     '"payload":{"n": 12345678901234567890},"payload_base64":"eyJuIjoKMTIzNDU2Nzg5MDEyMzQ1Njc4OTB9"',
@@ -62,7 +62,7 @@ Deno.test("a client asks for lines by Accept or by format=", async () => {
   ) {
     const response = await fetch(`${served.url}/sub/n?wait=0${format}`, { headers: { accept } });
     await response.body?.cancel();
-    assert.equal(response.headers.get("content-type"), type, accept);
+    assert.equal(response.headers.get("content-type"), `${type}; charset=utf-8`, accept);
   }
 });
 
@@ -324,6 +324,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
       ["/sub/a?replay=all&until=2026-13-01", /^until= takes now, a length of time such as 10m, or a time, not /],
       ["/sub/a?format=xml", /^format= takes sse, ndjson, cloudevents, not "xml"$/],
       ["/sub/a?from=now", /^unknown parameter "from"; use topic=, after=, replay=, /],
+      ["/sub/a?lastEventID=1", /^unknown parameter "lastEventID"; use .*lastEventId=$/],
       ["/sub/a?limit=1&limit=2", /^limit= is there more than once; only topic= can be repeated$/],
       ["/sub/a?since=1h&replay=all", /^replay= and since= both say where to begin; use one of them$/],
       ["/sub/a?replay=latest&until=1h", /^the latest events are known only for the present, not for an end time/],

@@ -18,9 +18,9 @@ Deno.test("the last event of a topic is its payload to the byte, with its id and
     const [topic, payload, type, tag] of [
       ["color", "red\n", "text/plain; charset=utf-8", "color"],
       ["color", "", "text/plain; charset=utf-8", "color"],
-      ["color", '{"a": 1}', "application/json", "color"],
+      ["color", '{"a": 1}', "application/json; charset=utf-8", "color"],
       ["color", Uint8Array.from({ length: 256 }, (_, i) => i), "application/octet-stream", "color"],
-      ["é/€", "1", "application/json", "%C3%A9%2F%E2%82%AC"],
+      ["é/€", "1", "application/json; charset=utf-8", "%C3%A9%2F%E2%82%AC"],
     ] as const
   ) {
     const { id, time } = await served.bus.publish(topic, payload);
@@ -183,14 +183,30 @@ Deno.test("a token must allow to subscribe to the topic", async () => {
 });
 
 /** Returns an event with headers. */
-function withHeaders(headers: EventHeaders): RawEvent {
-  const payload = bytes("<script>alert(1)</script>");
+function withHeaders(headers: EventHeaders, payload = bytes("<script>alert(1)</script>")): RawEvent {
   return new RawEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "n", payload, headers });
 }
 
+Deno.test("a payload gets the charset UTF-8 only if it is such a text, and its publisher has named no other", () => {
+  const [utf8, latin1] = [bytes("22 °C"), Uint8Array.of(0xb0)];
+  for (
+    const [type, payload, addition] of [
+      ["text/plain", utf8, "; charset=utf-8"],
+      ["Text/CSV; header=present", utf8, "; charset=utf-8"],
+      ["application/ld+json", utf8, "; charset=utf-8"],
+      ["text/plain;Charset=ISO-8859-1", utf8, ""],
+      ["text/plain", latin1, ""],
+      ["application/octet-stream", utf8, ""],
+    ] as const
+  ) {
+    const { headers } = createEventResponse(withHeaders({ "content-type": type }, payload));
+    assert.equal(headers.get("content-type"), type + addition);
+  }
+});
+
 Deno.test("a payload that is a web page cannot run scripts, and has no origin", () => {
   const { headers } = createEventResponse(withHeaders({ "content-type": "text/html" }));
-  assert.equal(headers.get("content-type"), "text/html");
+  assert.equal(headers.get("content-type"), "text/html; charset=utf-8");
   assert.equal(headers.get("content-security-policy"), "default-src 'none'; sandbox");
   assert.equal(headers.get("cross-origin-resource-policy"), "same-origin");
 });

@@ -4,6 +4,7 @@ import { OPTION_NAMES } from "../../../../lib/core/work/fields.ts";
 import { Hono } from "../../../../lib/servers/http/hono.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
+import { ServedDirectory } from "../served_directory.ts";
 
 interface Operation {
   readonly operationId: string;
@@ -52,6 +53,39 @@ Deno.test("the document describes each parameter, including all options of a wor
   );
   const names = operations.find(({ operationId }) => operationId === "takeJob")?.parameters?.map(({ name }) => name);
   assert.deepEqual(OPTION_NAMES.filter((name) => !names?.includes(name)), []);
+});
+
+Deno.test("each text that a hub sends declares its charset", async () => {
+  await using served = await ServedDirectory.start({ dashboard: true });
+  await served.bus.publish("a", "22 °C");
+  for (const { method, path } of await fetchOperations(served.url)) {
+    const query = path === "/work/{group}" && method === "POST" ? "?wait=0&format=json" : "";
+    const { headers, body } = await fetch(`${served.url}${path.replace(/\{\w+\}/g, "a")}${query}`, { method });
+    await body?.cancel();
+    if (body !== null) assert.match(headers.get("content-type") ?? "", /; charset=utf-8$/, `${method} ${path}`);
+  }
+});
+
+Deno.test("each operation ignores the parameter with which jQuery bypasses caches", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  for (const { method, path } of await fetchOperations(hub.url)) {
+    // The second parameter keeps a stream from opening, and a worker from waiting.
+    const response = await fetch(`${hub.url}${path.replace(/\{\w+\}/g, "a")}?_=1798761600000&sinse=1h`, { method });
+    assert.doesNotMatch(await response.text(), /^unknown parameter "_"/, `${method} ${path}`);
+  }
+});
+
+Deno.test("a hub reports each refused operation once, with its reason", async () => {
+  await using bus = new MemoryBus();
+  const reasons: string[] = [];
+  const tokens = { authenticate: () => Promise.resolve(undefined) };
+  await using hub = await serveHub(bus, { port: 0, tokens, onRefused: (reason) => reasons.push(reason) });
+  for (const { method, path } of await fetchOperations(hub.url)) {
+    const response = await fetch(`${hub.url}${path}`, { method });
+    const text = (await response.text()).trimEnd();
+    assert.deepEqual(reasons.splice(0), response.ok ? [] : [text], `${method} ${path}`);
+  }
 });
 
 Deno.test("a hub asks for a token where the document says so, before it validates a request", async () => {

@@ -16,7 +16,7 @@ async function postLines({ url }: { url: string }, lines: readonly unknown[], he
   const body = lines.map((line) => typeof line === "string" ? line : JSON.stringify(line)).join("\n");
   const response = await post(`${url}/pub`, body, headers);
   const text = await response.text();
-  assert.equal(response.headers.get("content-type"), "application/x-ndjson", text);
+  assert.equal(response.headers.get("content-type"), "application/x-ndjson; charset=utf-8", text);
   const answers: Record<string, string>[] = text.split("\n").slice(0, -1).map((line) => JSON.parse(line));
   return { status: response.status, answers, codes: answers.map(({ code }) => code) };
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { getBundleArguments } from "../../../../tools/release/program.ts";
 import { BytesReader, writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
-import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { HubProcess, hubWithTokens } from "../../../servers/hub/hub_process.ts";
 import { OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { BUNDLE } from "../../../support/bundle.ts";
 import { until } from "../../../support/deadline.ts";
@@ -203,6 +203,37 @@ Deno.test("--verbose logs clients that connect, leave or are refused, and escape
   const response = await fetch(`${hub.url}/healthz`, { headers: { origin: "http://localhost:3000" } });
   assert.equal(response.status, 403);
   assert.equal(await hub.running.stderr.next(), `ollie hub: refused a request: ${(await response.text()).trim()}`);
+});
+
+Deno.test("--verbose logs why the hub refuses a stream, a line of a batch, a WebSocket, or a message on one", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await hubWithTokens(directory.path, "-v");
+  const expectRefusal = async (reason: RegExp) =>
+    assert.match(
+      await hub.running.stderr.next() ?? "",
+      new RegExp(`^ollie hub: refused a request: .*${reason.source}`),
+    );
+  const headers = { authorization: "Bearer l1mited", "content-type": "application/x-ndjson" };
+  for (
+    const [path, init, reason] of [
+      ["/sub/secret", {}, /may not subscribe to "secret"/],
+      ["/sub/color?sinse=1h", {}, /unknown parameter "sinse"/],
+      ["/work/mail", { method: "POST" }, /may not work/],
+      ["/metrics", {}, /may not read/],
+      ["/pub", { method: "POST", body: '{"topic":"color","payload":1}\n'.repeat(2) }, /may not publish/],
+    ] as const
+  ) {
+    await (await fetch(`${hub.url}${path}`, { headers, ...init })).body?.cancel();
+    await expectRefusal(reason);
+  }
+  await assert.rejects(RawWebSocket.connect(hub.port, { protocols: ["ollie.token.wrong"] }));
+  await expectRefusal(/does not know that token/);
+  using peer = await RawWebSocket.connect(hub.port, { protocols: ["ollie.token.l1mited"] });
+  assert.match(await hub.running.stderr.next() ?? "", /has come$/);
+  await peer.say({ type: "__subscribe", payload: { topic: "secret" } });
+  await expectRefusal(/may not subscribe to "secret"/);
+  await peer.say({ type: "color", payload: "red" });
+  await expectRefusal(/may not publish/);
 });
 
 Deno.test("the hub drops the permissions that it does not need once it listens", async () => {
