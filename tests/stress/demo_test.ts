@@ -16,7 +16,7 @@ Deno.test("each command that the demo suggests works from any directory", async 
   assert.match(sessions, /^session\.\w+\.state (planning|working|idle)\n$/);
   assert.match(chat, /^message\.sent:conv-\d+ .+\n$/);
   assert.match(JSON.parse(orders).topic, /^(order\.(created|shipped))$/);
-  assert.match(groups, /^invoices\t4\t.*\t4 at once\n$/);
+  assert.match(groups, /^invoices\t4\t.*\t4 at once\t"[^\t]+"\n$/);
   assert.equal(said, "");
   await using bus = await openBus(`${demo.directory}/bus`);
   for await (const { payload } of bus.subscribe("message.sent:conv-123", { from: "start" })) {

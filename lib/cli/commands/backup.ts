@@ -27,7 +27,7 @@ export const command: Command = {
   operands: [{ value: "BUS", backends: ["sqlite"] }, { value: "FILE" }],
   description: `Copy BUS, a SQLite bus, into FILE, with its events, jobs and schedules, also while it is in use. The
 copy replaces FILE once it is whole and synced, so a failure leaves an earlier backup as it was. To restore the bus,
-stop its programs, remove its file with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
+stop its programs, move its file away with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
 
 The copy has each event that was acknowledged before the command began, and only you can read it. ollie refuses to
 replace another bus, its backup, or a file with later events than BUS. For other stores, see docs/guides/backup.md.`,

@@ -118,7 +118,7 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Returns why the bus still has events of the topics that a user has erased. */
 async function explainKept(bus: RawBus, filters: readonly string[], { unfinished }: Pruned): Promise<string[]> {
-  const reasons = unfinished > 0 ? ["work groups have not finished some events; add --force"] : [];
+  const reasons = unfinished > 0 ? ["work groups have not finished some events; to lose their jobs, add --force"] : [];
   const matches = compileFilters(filters);
   if ((await bus.later?.list())?.some(({ topic }) => matches(topic))) {
     reasons.push("some events are not due yet; ollie later lists them, and ollie later cancel removes them");

@@ -72,7 +72,10 @@ export async function run(args: readonly string[]): Promise<number> {
     return 0;
   } catch (error) {
     if (!(error instanceof RequestError && error.isTimeout)) throw error;
-    logLine("ollie request", `${error.message} Start one with ollie work --reply, or wait longer with --timeout`);
+    logLine(
+      "ollie request",
+      `${error.message} Start one with ollie work -e TOPIC --reply, or wait longer with --timeout`,
+    );
     return ERROR_CODES[error.code].exit;
   }
 }

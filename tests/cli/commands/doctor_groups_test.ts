@@ -31,6 +31,7 @@ for (const store of ["dir:", "sqlite:"]) {
       "the group forgotten blocks retention with 2 jobs, since it has no worker",
       "the group mail blocks retention with 1 job, since it has no worker",
     ]);
+    assert.match(stdout, /no worker: restart its workers, or discard all its jobs with /);
     assert.match(stdout, /^\w+ +space +\d+ % of the disk is in use, and [\d.]+ [KMG]iB are free/m);
     assert.match(
       (await callOllie(["prune", "--keep", "1", address])).stdout,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { MAX_GROUP_FILTERS } from "../../../lib/core/work/group_filters.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
@@ -75,6 +76,34 @@ Deno.test("ollie jobs list shows the start of each payload on a terminal, and on
       assert.deepEqual(cells, ["PAYLOAD", "a.mov", "\\x1b[2J b", "(no text)", `${"€".repeat(39)}…`]);
     }
     assert.doesNotMatch(await jobs("list", store), /a\.mov/);
+  }
+});
+
+Deno.test("ollie jobs shows the filters of each group, and cuts a long list only on a terminal", async () => {
+  using directory = temporaryDirectory();
+  await using server = await NatsServer.start({ jetStream: true });
+  const many = Array.from({ length: MAX_GROUP_FILTERS }, (_, i) => `customer${i}.>`);
+  const quoted = many.map((filter) => `"${filter}"`).join(" ");
+  for (const store of [`${directory.path}/bus`, `sqlite:${directory.path}/bus.db`, server.url()]) {
+    await using bus = await openRawBus(store);
+    await using hub = await serveHub(bus, { port: 0 });
+    for (const [group, filters] of Object.entries({ few: ["image.>", "video:*"], many })) {
+      await using worker = bus.work(group, filters);
+      await worker.ready;
+    }
+    // Its group's limits name the other filters, which have no worker.
+    await using worker = bus.work("many", many[0]);
+    await worker.ready;
+    for (const address of [store, hub.url]) {
+      const rows = (await jobs(address)).trimEnd().split("\n");
+      assert.deepEqual(rows.map((row) => row.split("\t")[10]), ['"image.>" "video:*"', quoted]);
+      assert.deepEqual(JSON.parse((await jobs("--json", address)).split("\n")[1]).filters, many);
+      await using terminal = new Running(["script", "-qec", `${OLLIE_IN_SHELL} jobs ${address}`, "/dev/null"]);
+      const lines = (await terminal.stdout.rest()).map((line) => line.trimEnd());
+      const cells = lines.map((line) => line.slice(lines[0].indexOf("FILTERS")));
+      assert.deepEqual(cells, ["FILTERS", '"image.>" "video:*"', `${quoted.slice(0, 119)}…`]);
+      assert(lines.every((line) => line.length < 320), lines.join("\n"));
+    }
   }
 });
 

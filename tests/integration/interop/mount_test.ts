@@ -32,6 +32,7 @@ const GUESTS = [
 /** Functions of the shell. */
 const FUNCTIONS = `
   subscribed() { until grep -qx 'subscriptions 1' /mnt/stats; do usleep 20000; done; }
+  unsubscribed() { until grep -qx 'subscriptions 0' /mnt/stats; do usleep 20000; done; }
   # Prints its input, and is interrupted once a line with this text has come.
   cat_until() {
     : > /tmp/out
@@ -141,6 +142,12 @@ const script = (options: string) => `
   echo 'paint replay=1' >&3
   bash -c 'exec 4< <(exec dd bs=64k <&3); read -r line <&4; echo "$line"; read -t 0.1 <&4 || echo timeout; kill $!; wait $!'
   exec 3>&- 4>&-
+
+  echo "== a trap beside a pipe"
+  unsubscribed
+  bash -c 'exec 3</mnt/event; exec 4< <(dd bs=64k <&3); trap "kill $!; echo trapped" EXIT; : >/tmp/trap; read -r <&4' &
+  until rm /tmp/trap 2>/dev/null; do usleep 20000; done
+  subscribed; kill $!; wait $! 2>/dev/null; echo "status $?"; unsubscribed
   echo "== umount"; umount /mnt; echo "status $?"
 `;
 
@@ -259,6 +266,7 @@ function checkFiles(sections: Record<string, string>, invalidWrite: string): voi
   assert.equal(sections["a refused line without a newline"], invalidWrite.repeat(2));
   assert.equal(sections["bash seeks back"], "paint: red\npaint: light green\npaint: red\n");
   assert.equal(sections["read -t"], "paint light green\ntimeout\n");
+  assert.equal(sections["a trap beside a pipe"], "trapped\nstatus 143\n");
   assert.equal(sections["umount"], "status 0\n");
 }
 

@@ -95,7 +95,11 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["jobs status", "ACTION must be list, show, logs, cancel, retry, drop, pause, resume, remove-filter or delete"],
   ["later rm ./bus 1", "ACTION must be list or cancel"],
   ["later cancel ./bus both", "several events have this key; add --topic or --author", 1],
-  ["request -W 1ms -d x -t size ./bus", "Start one with ollie work --reply, or wait longer with --timeout", 124],
+  [
+    "request -W 1ms -d x -t size ./bus",
+    "Start one with ollie work -e TOPIC --reply, or wait longer with --timeout",
+    124,
+  ],
 ];
 
 Deno.test("a habit that does not work gets an error with the right spelling", async (t) => {

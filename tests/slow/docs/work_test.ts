@@ -20,6 +20,7 @@ Deno.test("the two terminals of the first example show what the page says", asyn
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
+  await bus.publish("color", "red");
   await using worker = await start(WORKER, path);
   const [ada, eve, list, drop] = PUBLISHER.replaceAll("/tmp/a", path).trim().split("\n");
   await shell(ada);

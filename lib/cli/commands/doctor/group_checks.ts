@@ -42,7 +42,8 @@ function checkBacklog(
     note("jobs", `the group ${name} blocks retention with ${pluralize(count, "job")}, since ${cause}`, remedy);
   if (paused) return report("it is paused", `run ollie jobs resume -g ${name} BUS`);
   if (workers === 0) {
-    return report("it has no worker", `start one, or discard all its jobs with ollie jobs delete -g ${name} BUS`);
+    const remedy = `restart its workers, or discard all its jobs with ollie jobs delete -g ${name} BUS`;
+    return report("it has no worker", remedy);
   }
   const ageMs = oldest === undefined ? 0 : now - parseEpochMs(oldest);
   if (ageMs < STALLED_AGE_MS) return undefined;

@@ -29,7 +29,7 @@ export async function chooseGroup(
 ): Promise<string> {
   const allGroups = await listGroupNames(groups);
   if (allGroups.length === 0) {
-    throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP`);
+    throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP -e FILTER`);
   }
   const owners = [];
   if (allGroups.length > 1 && ids.length > 0) {

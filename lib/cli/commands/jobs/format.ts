@@ -6,6 +6,7 @@
 import { readPayload } from "../../../core/event/event.ts";
 import { encodeTerminalSafeJson, formatPayloadFields } from "../../../core/event/json.ts";
 import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
+import { quoteFilters } from "../../../core/work/group_filters.ts";
 import type { Attempt, GroupStatus, JobDetails, ListedJob } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
@@ -14,9 +15,10 @@ import { formatAlignedTable, formatTsv } from "../../output/terminal.ts";
 /** Maximum characters of a payload in the text of a job. */
 const MAX_PAYLOAD_CHARACTERS = 4000;
 
-/** Maximum characters of a payload and of a reason in the table on a terminal. */
+/** Maximum characters of a payload, a reason, and a group's limits or filters in a table on a terminal. */
 const PAYLOAD_WIDTH = 40;
 const REASON_WIDTH = 200;
+const SETTINGS_WIDTH = 120;
 
 /** Column of the values in the text of a job. */
 const VALUE_COLUMN = 10;
@@ -32,6 +34,7 @@ const GROUP_COLUMNS = {
   EXPIRED: "number",
   OLDEST: "number",
   LIMITS: "text",
+  FILTERS: "text",
 } as const;
 
 const JOB_COLUMNS = {
@@ -54,7 +57,9 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
   const rows = groups.map((group) => {
     const { name, workers, jobs, done, expired, oldest = "" } = group;
     const counts = [workers, jobs.waiting, jobs.running, jobs.retrying, jobs.dead, done, expired].map(String);
-    return [name, ...counts, isTerminal ? formatAge(oldest, now) : oldest, formatGroupLimits(group)];
+    const settings = [formatGroupLimits(group), quoteFilters(group.filters)];
+    if (!isTerminal) return [name, ...counts, oldest, ...settings];
+    return [name, ...counts, formatAge(oldest, now), ...settings.map((text) => truncate(text, SETTINGS_WIDTH))];
   });
   return isTerminal ? formatAlignedTable(GROUP_COLUMNS, rows) : formatTsv(rows);
 }
@@ -140,7 +145,10 @@ function formatFields(values: Readonly<Record<string, string | number | undefine
 }
 
 function fitCell(text: string, width: number): string {
-  const line = toPrintable(collapseWhitespace(text).trim());
+  return truncate(toPrintable(collapseWhitespace(text).trim()), width);
+}
+
+function truncate(line: string, width: number): string {
   return line.length <= width ? line : `${line.slice(0, width - 1).replace(/[\ud800-\udbff]$/, "")}…`;
 }
 

@@ -96,8 +96,8 @@ export const command: Command = {
     { value: "ID...", optional: true },
   ],
   description: `Inspect and manage the jobs of ollie work, including dead letters. Select jobs by their IDs, or with
---state. Without an ACTION, list the work groups. With only -g, list that group's waiting, running, retrying and dead
-jobs.
+--state. Without an ACTION, list the work groups and their filters. With only -g, list that group's waiting, running,
+retrying and dead jobs.
 
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
 of an attempt's output. NATS keeps no attempts and no output.`,

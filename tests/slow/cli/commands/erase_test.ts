@@ -70,7 +70,7 @@ for (
     await takeJob(jobs);
     const { code, stderr } = await ollie([...ERASE, address]);
     assert.equal(code, 1);
-    assert.match(stderr, /add --force\n.*ollie later cancel/);
+    assert.match(stderr, /to lose their jobs, add --force\n.*ollie later cancel/);
   });
 
   test("--keep 0 fails until another program ends its transaction", async (bus, address, directory) => {

@@ -21,7 +21,7 @@ Deno.test("ollie jobs lists the groups with the number of their jobs", async () 
   await using bus = new DirectoryBus(path);
   await threeJobs(bus);
   const [{ oldest }] = await bus.groups.list();
-  assert.equal(await jobs(path), `g\t1\t1\t1\t0\t1\t0\t0\t${oldest}\t\n`);
+  assert.equal(await jobs(path), `g\t1\t1\t1\t0\t1\t0\t0\t${oldest}\t\t">"\n`);
   assert.deepEqual(JSON.parse(await jobs("--json", path)), (await bus.groups.list())[0]);
 });
 
@@ -139,7 +139,7 @@ Deno.test("the table of groups shows the limits, and a pause until ollie jobs re
   await using bus = new DirectoryBus(path);
   await bus.work("g", ">", { rate: { jobs: 10, periodMs: 90_000 }, limit: 4 }).ready;
   assert.equal(await jobs("pause", path), "paused the group g\n");
-  assert.match(await jobs(path), /\tpaused, 10\/90s, 4 at once\n$/);
+  assert.match(await jobs(path), /\tpaused, 10\/90s, 4 at once\t">"\n$/);
   assert.equal(await jobs("resume", path), "resumed the group g\n");
   assert.equal((await bus.groups.list())[0].paused, false);
 });

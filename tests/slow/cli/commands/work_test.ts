@@ -136,7 +136,7 @@ Deno.test("--drain leaves the jobs of other filters, which ollie jobs reports an
   assert.deepEqual([code, stdout], [0, "a"]);
   await using jobs = bus.work("g", "a");
   await jobs.ready;
-  assert.match((await ollie(["jobs", path])).stdout, /^g\t1\t1\t.*\tno worker for "b"$/m);
+  assert.match((await ollie(["jobs", path])).stdout, /^g\t1\t1\t.*\tno worker for "b"\t"a" "b"$/m);
   assert.equal(
     (await ollie(["jobs", "remove-filter", "-e", "b", path])).stdout,
     "removed the filter b from the group g\n",
