@@ -1,11 +1,13 @@
 /** The pages of the guides, a `Spoke` and the dashboard in each browser engine, across outages and the Back button. */
 import assert from "node:assert/strict";
+import type { Socket } from "node:net";
 import { openBus } from "../../../mod.ts";
 import { MISSED_PAYLOAD, serveCutStream } from "../../servers/hub/cut_stream.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { within } from "../../support/deadline.ts";
 import { parseExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
+import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { CHROMIUM, ENGINES, startEngine, type Tab } from "./engines.ts";
 
@@ -30,7 +32,7 @@ function readPage(guide: string): string {
   return parseExamples(`docs/guides/${guide}.md`).find(({ language }) => language === "html")?.code ?? assert.fail();
 }
 
-const SUBJECTS: readonly Subject[] = [
+const GUIDE_PAGES: readonly Subject[] = [
   {
     name: "the page of the guide to browsers",
     html: readPage("browser"),
@@ -38,6 +40,10 @@ const SUBJECTS: readonly Subject[] = [
     format: (letters) => `sensor.1: ${letters.at(-1)}`,
   },
   { name: "the page of the guide to agents", html: readPage("agents"), topic: TOKEN_TOPIC, format: String },
+];
+
+const SUBJECTS: readonly Subject[] = [
+  ...GUIDE_PAGES,
   {
     name: "a page with a Spoke",
     html: `<pre id="answer"></pre>
@@ -51,9 +57,10 @@ const SUBJECTS: readonly Subject[] = [
   },
 ];
 
-/** Runs before a page's own script. It records the page's connections, and counts their failures. */
+/** Runs before a page's own script. It records the page's connections, counts their failures, and shifts its clock. */
 const PROBE = `<script>
-  var probe = { connections: [], failures: 0 };
+  var probe = { connections: [], failures: 0, skippedMs: 0 };
+  Date.now = () => new Date().getTime() + probe.skippedMs;
   for (const [name, failure] of [["EventSource", "error"], ["WebSocket", "close"]]) {
     globalThis[name] = class extends globalThis[name] {
       constructor(...args) {
@@ -65,13 +72,23 @@ const PROBE = `<script>
   }
 </script>`;
 
-/** Serves a page on a site of its own, beside a hub, and opens it. It shows one event, `a`. */
-async function openSubject(resources: AsyncDisposableStack, tab: Tab, { html, topic, format }: Subject) {
+/**
+ * Serves a page on a site of its own, beside a hub, and opens it. It shows one event, `a`.
+ *
+ * @param forward If given, the page reaches the hub through a TCP proxy with this function.
+ */
+async function openSubject(
+  resources: AsyncDisposableStack,
+  tab: Tab,
+  { html, topic, format }: Subject,
+  forward?: (client: Socket, server: Socket) => void,
+) {
   const address = `sqlite:${resources.use(temporaryDirectory()).path}/bus.db`;
   const bus = resources.use(await openBus(address));
   const port = await freePort();
+  const pagePort = forward === undefined ? port : resources.use(await startTcpProxy(port, forward)).port;
   const site = resources.use(Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
-    const body = url.endsWith("/away") ? "away" : PROBE + html.replaceAll("8080", `${port}`);
+    const body = url.endsWith("/away") ? "away" : PROBE + html.replaceAll("8080", `${pagePort}`);
     return new Response(body, { headers: { "content-type": "text/html" } });
   }));
   const origin = `http://localhost:${site.addr.port}`;
@@ -138,6 +155,38 @@ const RULES: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 };
 
+/** A `Spoke` has its own test of this, in `wake_test.ts`. */
+async function testSilentConnection(tab: Tab, subject: Subject): Promise<void> {
+  await using resources = new AsyncDisposableStack();
+  const streams: Socket[] = [];
+  const { publish, expectCaughtUp, expectLive } = await openSubject(resources, tab, subject, (client, server) => {
+    client.pipe(server).pipe(client);
+    // A browser may open a spare connection. That one has to stay usable.
+    client.once("data", () => streams.push(server));
+  });
+  /** Moves the page's clock as a sleep does, and returns when the page's timer has run. */
+  const skip = (ms: number) =>
+    tab.driver.executeAsyncScript(`probe.skippedMs += ${ms}; setTimeout(arguments[0], 1500)`);
+  const countConnections = () => tab.driver.executeScript("return probe.connections.length");
+
+  for (const letter of "bcd") {
+    await skip(20_000);
+    await expectLive(letter);
+  }
+  assert.equal(await countConnections(), 1, "the page has replaced a stream that brought events");
+
+  // The second time, the stream that goes silent has brought no new event.
+  for (const missed of ["", "ef"]) {
+    for (const stream of streams) stream.unpipe();
+    for (const letter of missed) await publish(letter);
+    await skip(60_000);
+    await tab.waitFor("probe.connections.at(-1).readyState === EventSource.OPEN");
+    await expectCaughtUp();
+  }
+  await expectLive("g");
+  assert.equal(await countConnections(), 3);
+}
+
 async function testFirstPosition(tab: Tab): Promise<void> {
   using directory = temporaryDirectory();
   await using hub = await HubProcess.start(directory.path);
@@ -198,6 +247,9 @@ for (const engine of ENGINES) {
           await check(await openSubject(resources, tab, subject));
         });
       }
+    }
+    for (const page of GUIDE_PAGES) {
+      await t.step(`${page.name} replaces only a silent connection`, () => testSilentConnection(tab, page));
     }
     await t.step("an EventSource misses no event when it is cut before the first", () => testFirstPosition(tab));
     await t.step("the dashboard works throughout a visit", () => testDashboard(tab));

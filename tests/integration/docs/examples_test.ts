@@ -43,6 +43,18 @@ Deno.test("the loop in docs/reference/http.md handles each order once, though it
   assert.deepEqual(handled, [1, 2, 3, 4, 5]);
 });
 
+for (const heading of ["### Long polling", "## The state of a topic", "## Work groups"]) {
+  Deno.test(`the curl of "${heading}" in docs/reference/http.md gives up on a silent connection`, async () => {
+    using directory = temporaryDirectory();
+    using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const [commands] = readExamples("docs/reference/http.md", `\n${heading}\n`, "sh");
+    const [waitSeconds, maxSeconds] = [/wait=(\d+)/, / -m (\d+)/].map((pattern) => Number(pattern.exec(commands)?.[1]));
+    assert(maxSeconds > waitSeconds, "curl needs a timeout that is longer than the hub's wait");
+    const script = `hub=http://127.0.0.1:${silent.addr.port}\n${commands.replace(/ -m \d+/, " -m 1")}`;
+    assert.match((await shell(script, { cwd: directory.path })).stderr, /curl: \(28\)/);
+  });
+}
+
 Deno.test("the commands for tokens in docs/reference/access.md make, list and revoke them", async () => {
   using directory = temporaryDirectory();
   const [commands] = readExamples("docs/reference/access.md", "\n## Tokens\n", "sh");

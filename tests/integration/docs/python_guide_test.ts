@@ -1,9 +1,11 @@
 /** The programs of the Python guide lose no event and repeat none while their hub is killed. */
 import assert from "node:assert/strict";
+import type { Socket } from "node:net";
 import { DatabaseSync } from "node:sqlite";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
+import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { PYTHON, writePythonFiles } from "../../support/page.ts";
 
@@ -64,6 +66,32 @@ for (const scheme of ["dir:", "sqlite:"]) {
     assert.deepEqual(items, Array.from({ length: 632 }, (_, number) => `${number}\u2028`));
   });
 }
+
+/** Runs the consumer with a fortieth of its timeout for reads. */
+const IMPATIENT_CONSUMER = `
+from hub import client
+
+client.timeout = client.timeout.read / 40
+import consumer
+`;
+
+Deno.test("the Python consumer resumes when its connection goes silent", async () => {
+  using home = temporaryDirectory();
+  await using hub = await RestartedHub.start(`${home.path}/bus`);
+  await using bus = await openRawBus(`${home.path}/bus`);
+  const streams: Socket[] = [];
+  using proxy = await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {
+    client.pipe(server).pipe(client);
+    streams.push(server);
+  });
+  writePythonFiles("docs/guides/python.md", home.path, { 8080: proxy.port });
+  await using consumer = startPython(home.path, "-c", IMPATIENT_CONSUMER);
+  for (const item of ["tea", "milk"]) {
+    await bus.publish("order.new", JSON.stringify({ item }));
+    assert.equal(await readLine(consumer), `stored ${item}`);
+    for (const stream of streams) stream.unpipe();
+  }
+});
 
 /** Prints each job, and lets its input decide the result. */
 const WORKER = `

@@ -1,8 +1,11 @@
 /// <reference lib="dom" />
-/** A hub under a path of a real nginx and of a real Caddy, with the configuration of docs/guides/proxy.md. */
+/** A hub behind a real nginx, Caddy and HAProxy, with the configurations of the guides. */
 import assert from "node:assert/strict";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
-import { ollie, Running } from "../../../support/ollie.ts";
+import { until } from "../../../support/deadline.ts";
+import { ollie, Running, shell } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { connected, startBrowser, Tabs } from "../../browser/browser.ts";
 import { says, tailIs } from "../../browser/page_parts.ts";
@@ -22,9 +25,87 @@ async function readUntil(response: Response, text: string): Promise<void> {
 
 const TRUST = ["--trust-proxy", "127.0.0.1"];
 
+/** Topics that a proxy changes or misroutes if it decodes, cleans or interprets a path. */
+const TOPICS = [
+  "page.crawled:https://example.org/a",
+  "built:./src/./main.css",
+  "dir://a///b/",
+  "pr:team/app#12?a=b&c",
+  "escaped:%2F%25%20%zz",
+  "sum:1+1;a=2",
+  "text:é°✓😀",
+  "variable:$uri{http.request.host}\\",
+  "nested:/ollie/pub/a",
+];
+
+/** Returns a topic as a path: encoded, and with plain slashes and reserved characters where a URL can have them. */
+function toPaths(topic: string): string[] {
+  const plain = encodeURI(topic).replace(/[#?]/g, encodeURIComponent);
+  return [encodeURIComponent(topic), ...plain.includes("/./") ? [] : [plain]];
+}
+
+const PREFIXES = { nginx: "/ollie", caddy: "/ollie", haproxy: "", "nginx for a cluster": "" };
+
+for (const name of ["nginx", "caddy", "haproxy", "nginx for a cluster"] as const) {
+  Deno.test(`a topic arrives as it was sent behind ${name}, in a path and in a query`, async () => {
+    using directory = temporaryDirectory();
+    await using server = await WebServer.start(name, directory.path);
+    await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
+    await using _ = await serveHub(bus, { port: server.hubPort, anonymous: true, trustedProxies: ["127.0.0.1"] });
+    const url = `http://127.0.0.1:${server.port}${PREFIXES[name]}`;
+    // HAProxy may have checked the hub before that listened.
+    await until("the hub", () => fetch(`${url}/readyz`).then(async (response) => (await response.text(), response.ok)));
+    async function request(method: string, path: string, body?: string, headers?: HeadersInit): Promise<string> {
+      const response = await fetch(url + path, { method, body, headers });
+      const text = await response.text();
+      assert(response.ok, `${method} ${path}: ${response.status} ${text}`);
+      return text;
+    }
+
+    for (const topic of TOPICS) {
+      const query = encodeURIComponent(topic);
+      for (const path of toPaths(topic)) {
+        const { id } = JSON.parse(await request("POST", `/pub/${path}`, path));
+        const stored = await Array.fromAsync(bus.subscribe(">", { from: "start", until: "now" }));
+        assert.deepEqual([stored.at(-1)?.id, stored.at(-1)?.topic], [id, topic], path);
+        assert.equal(await request("GET", `/last/${path}`), path);
+        for (const route of [`/sub/${path}?`, `/sub?topic=${query}&`]) {
+          assert.equal(JSON.parse(await request("GET", `${route}replay=latest&until=now&format=ndjson`)).id, id, route);
+        }
+        assert((await request("GET", `/history/${path}`)).includes(JSON.stringify(topic)), path);
+        await request("POST", `/pub/${path}?due=1h`, path, { "idempotency-key": "a//b" });
+        await request("DELETE", `/later?topic=${query}&key=a//b`);
+      }
+    }
+  });
+}
+
 for (const name of ["nginx", "caddy"] as const) testBehind(name);
 
 function testBehind(name: WebServerName): void {
+  Deno.test(`${name} sends an odd spelling of the hub's path to no other server, and publishes nothing`, async () => {
+    using directory = temporaryDirectory();
+    await using server = await WebServer.start(name, directory.path);
+    await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
+    await using _ = await serveHub(bus, { port: server.hubPort, anonymous: true, trustedProxies: ["127.0.0.1"] });
+    const paths = [
+      "//ollie/pub/a",
+      "/x/../ollie/pub/a",
+      "/ollie%2Fpub/a",
+      "/ollie/../ollie/pub/a",
+      // After the port in `proxy_pass`, these would change the port or the host.
+      "/ollie0/../ollie/pub/a",
+      "/ollie@127.0.0.1:1/../ollie/pub/a",
+      "/%6Fllie/pub/a",
+    ];
+    for (const path of paths) {
+      const target = `http://127.0.0.1:${server.port}${path}`;
+      const { stdout } = await shell(`curl -s --path-as-is -o /dev/null -w '%{http_code}' -d x '${target}'`);
+      assert.match(stdout, /^40[04]$/, path);
+    }
+    assert.deepEqual(await Array.fromAsync(bus.subscribe(">", { from: "start", until: "now" })), []);
+  });
+
   Deno.test(`programs publish, subscribe and work at a hub under a path of ${name}`, async () => {
     using directory = temporaryDirectory();
     await using server = await WebServer.start(name, directory.path);

@@ -37,8 +37,16 @@ const PROGRAMS = {
       `server {
         listen 127.0.0.1:${port}${tls === undefined ? "" : " ssl"};
         ${tls === undefined ? "" : `ssl_certificate ${tls[0]}; ssl_certificate_key ${tls[1]};`}
+        # Many sites have such a rule for their files. It must not take the topics that end alike.
+        location ~ \\.css$ { return 410; }
         ${example}
       }`,
+    ),
+  "nginx for a cluster": (directory, port, example) =>
+    configureNginx(
+      directory,
+      example.replace("listen 80", `listen 127.0.0.1:${port}`).replace("10.0.0.11", "127.0.0.1")
+        .replace(/server 10\..*/g, ""),
     ),
   caddy(directory, port, example, tls) {
     // Without TLS, the tests call it by its address.
@@ -64,7 +72,7 @@ const PROGRAMS = {
   },
 } satisfies Record<string, Configure>;
 
-/** The name of a web server's program. */
+/** The name of a web server's configuration. It begins with the program. */
 export type WebServerName = keyof typeof PROGRAMS;
 
 /** A running web server. It is killed at the end of the block. */
@@ -84,7 +92,7 @@ export class WebServer implements AsyncDisposable {
   /**
    * Starts a web server and waits until it listens.
    *
-   * @param name its program
+   * @param name its configuration
    * @param directory The server keeps its files there.
    * @param tls the paths of a certificate and of its key, to speak TLS
    */
@@ -92,8 +100,8 @@ export class WebServer implements AsyncDisposable {
     // The programs cannot choose a port themselves.
     const port = await freePort();
     const hubPort = await freePort();
-    const guide = name === "haproxy" ? "docs/guides/cluster.md" : "docs/guides/proxy.md";
-    const example = parseExamples(guide).find(({ language }) => language.startsWith(name))?.code ?? "";
+    const guide = name === "nginx" || name === "caddy" ? "docs/guides/proxy.md" : "docs/guides/cluster.md";
+    const example = parseExamples(guide).find(({ language }) => language.startsWith(name.split(" ")[0]))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => isPortListening(port));
     return new WebServer(port, hubPort, running);
