@@ -14,11 +14,13 @@ export const TYPESCRIPT = "typescript@7.0.2";
 /** The tools with which users test and bundle their programs. */
 export const USER_TOOLS = ["vitest@4.1.12", "jest@30.5.2", "esbuild@0.28.2"];
 
+const NODE_SERVER = "@hono/node-server@2.2.0";
+
 /** The further packages of each template, and of the guide that uses it. */
 const PACKAGES = {
   "vanilla-ts": [],
   "react-ts": [
-    "@hono/node-server@2.2.0",
+    NODE_SERVER,
     "@types/node@26.6.12",
     "@types/react@19.3.4",
     "@types/react-dom@19.3.0",
@@ -50,6 +52,16 @@ export const COMMONJS_PACKAGES = [
 
 /** The libraries with which docs/guides/migrating.md compares Ollie. */
 export const MIGRATION_PACKAGES = ["bullmq@6.9.0", "ioredis@5.6.0", "socket.io@4.8.4", "socket.io-client@4.8.4"];
+
+/** The library of the resumable answers in docs/guides/agents.md, and the tools that check and serve them. */
+export const CHAT_PACKAGES = [
+  "@tanstack/ai@1.11.0",
+  "@tanstack/ai-client@1.4.0",
+  "@types/node@26.6.12",
+  "hono@5.0.6",
+  NODE_SERVER,
+  TYPESCRIPT,
+];
 
 /** A `PATH` that begins with a supported Node. */
 export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;
@@ -116,7 +128,7 @@ export async function installLibrary(
 
 if (import.meta.main) {
   using recipes = temporaryDirectory();
-  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG], MIGRATION_PACKAGES]) {
+  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG], MIGRATION_PACKAGES, CHAT_PACKAGES]) {
     await succeed(recipes.path, `npm install --prefix . ${packages.join(" ")}`);
   }
   using commonJs = temporaryDirectory();

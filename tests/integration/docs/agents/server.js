@@ -1,0 +1,17 @@
+/** Serves the routes of docs/guides/agents.md, and sends its port to the parent process. */
+import process from "node:process";
+import "@ollie/ollie/nats";
+
+// Only the test's project has these modules.
+const { serve } = await import("@hono/node-server");
+const routes = await import("./route.ts");
+
+function respond(request) {
+  return routes[request.method](request).catch((thrown) => {
+    if (thrown instanceof Response) return thrown;
+    throw thrown;
+  });
+}
+
+serve({ fetch: respond, hostname: "127.0.0.1", port: 0 }, ({ port }) => process.send(port));
+process.on("disconnect", () => process.exit());
