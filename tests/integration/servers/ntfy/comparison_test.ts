@@ -51,7 +51,9 @@ class Client {
     }
     const response = await this.fetch(step);
     const lines = (await response.text()).split("\n").map((line) => this.normalized(line));
-    return { request, status: response.status, type: response.headers.get("content-type"), lines };
+    // Only Ollie declares the charset of its JSON.
+    const type = response.headers.get("content-type")?.replace(/^application\/json$/, "$&; charset=utf-8");
+    return { request, status: response.status, type, lines };
   }
 
   /** Opens a stream. Returns its lines, or the messages of its WebSocket. */
