@@ -5,7 +5,7 @@
  * @module
  */
 import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
-import { resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
+import { formatHttpRefusal, resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
 import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
@@ -103,8 +103,9 @@ export class Connection {
    * @throws {TypeError} If the hub does not answer.
    */
   async logIn(token: string): Promise<void> {
-    const { status, text } = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
-    if (status === 400 || status >= 500) throw new BusError(classifyHttpStatus(status), text.trimEnd());
+    const response = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
+    const { status } = response;
+    if (status === 400 || status >= 431) throw new BusError(classifyHttpStatus(status), formatHttpRefusal(response));
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
     this.#filters = MATCH_ALL;

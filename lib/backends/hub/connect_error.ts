@@ -10,7 +10,14 @@ import { errorMessage, formatRootCause } from "../../platform/runtime/errors.ts"
 import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { formatForeignAnswer, isDenial, resolveHubPath, sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
+import {
+  explainLongToken,
+  formatForeignAnswer,
+  isDenial,
+  resolveHubPath,
+  sendHubRequest,
+  TOKEN_REMEDY,
+} from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_TIMEOUT_MS = 5000;
@@ -38,6 +45,8 @@ export interface AccessStatus {
   readonly status: number;
   /** Whether the answer is an error of the hub itself, rather than of a proxy. */
   readonly isHubError: boolean;
+  /** Whether the length of the token explains the status. */
+  readonly isTokenTooLong?: boolean;
 }
 
 /**
@@ -125,16 +134,13 @@ export function explainUpgradeStatus(status: number, token: string | undefined):
   if (status === 403) {
     return "the hub refuses this host name, origin or proxy; its operator can allow it with --allow-origin or --trust-proxy (403)";
   }
-  // nginx answers a header of over 8 KB with 400.
-  if ((status === 431 || status === 400) && (token?.length ?? 0) > 8000) {
-    return `the token is too long; issue a shorter one (${status})`;
-  }
   if (status === 503) return "the hub has too many connections, or cannot check tokens now; retry later (503)";
   if (status === 502 || status === 504) return `the proxy there gets no answer from the hub; start the hub (${status})`;
   if (status >= 300 && status < 400) {
     return `the server there redirects to another address (status ${status}); check that the hub's path ends with a /`;
   }
-  return `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
+  return explainLongToken(status, token?.length) ??
+    `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
 }
 
 /** Determines whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
@@ -163,7 +169,13 @@ export async function fetchAccessStatus(address: HubAddress): Promise<AccessStat
     credentials: "include",
     redirect: "manual",
     signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
-  }, ca);
+  }, ca).catch(async (error) => {
+    if (isTimeout(error) || explainLongToken(431, token?.length) === undefined) throw error;
+    // A browser hides the refusal of a large header, which lacks the CORS headers. Infer it if a small request passes.
+    await fetchAccessStatus({ url: address.url, token: undefined, ca });
+    return new Response(null, { status: 431 });
+  });
   await response.body?.cancel();
-  return { status: response.status, isHubError: response.headers.has(ERROR_CODE_HEADER) };
+  const isTokenTooLong = explainLongToken(response.status, token?.length) !== undefined;
+  return { status: response.status, isHubError: response.headers.has(ERROR_CODE_HEADER), isTokenTooLong };
 }

@@ -19,8 +19,8 @@ export interface HubResponse {
   readonly status: number;
   /** The code of the error, if the hub has named one. */
   readonly code?: ErrorCode;
-  /** Whether the request had no token. */
-  readonly isAnonymous?: boolean;
+  /** Length of the request's token; 0 if it had none. */
+  readonly tokenLength?: number;
   /** The body. */
   readonly bytes: Uint8Array;
   /** The body as text. */
@@ -40,6 +40,12 @@ export function formatForeignAnswer(status: number): string {
   return `a proxy or another server answers in place of the hub (${status}); check its login and rules, and the address`;
 }
 
+/** Describes a refusal that the token's length explains. nginx refuses a header of over 8 KB, with the status 400. */
+export function explainLongToken(status: number, tokenLength = 0): string | undefined {
+  if ((status !== 431 && status !== 400) || tokenLength <= 8000) return undefined;
+  return `the token is too long for an HTTP header (${status}); issue one of at most 8000 bytes, with fewer topics`;
+}
+
 /** Returns the error code of a refused request. Unlike the hub's denial, that of a proxy may pass. */
 export function classifyHttpRefusal({ status, code }: HubResponse): ErrorCode {
   const isRedirect = status >= 300 && status < 400;
@@ -49,10 +55,11 @@ export function classifyHttpRefusal({ status, code }: HubResponse): ErrorCode {
 /**
  * Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets.
  */
-export function formatHttpRefusal({ status, code, text, isAnonymous }: HubResponse): string {
+export function formatHttpRefusal({ status, code, text, tokenLength }: HubResponse): string {
   if (isDenial(status) && code === undefined) return formatForeignAnswer(status);
-  if (status === 401 && isAnonymous) return `this hub requires a token; ${TOKEN_REMEDY}`;
-  return text.trimEnd() || `the answer was ${status}`;
+  if (status === 401 && tokenLength === 0) return `this hub requires a token; ${TOKEN_REMEDY}`;
+  const tokenFault = code === undefined ? explainLongToken(status, tokenLength) : undefined;
+  return tokenFault ?? (text.trimEnd() || `the answer was ${status}`);
 }
 
 /** Returns the HTTP URL of a path below a hub's address, whether or not that ends with a slash. */
@@ -88,13 +95,8 @@ export async function sendHubRequest(
     }, ca));
     const bytes = await readResponseBody(response.body);
     const code = parseErrorCode(response.headers.get(ERROR_CODE_HEADER));
-    return {
-      status: response.status,
-      code,
-      isAnonymous: token === undefined,
-      bytes,
-      text: new TextDecoder().decode(bytes),
-    };
+    const text = new TextDecoder().decode(bytes);
+    return { status: response.status, code, tokenLength: token?.length ?? 0, bytes, text };
   } catch (error) {
     abortController.abort();
     throw error;

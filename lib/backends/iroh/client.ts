@@ -106,7 +106,7 @@ async function sendRequest(
     return {
       status: response.statusCode ?? 0,
       code,
-      isAnonymous: address.token === undefined,
+      tokenLength: address.token?.length ?? 0,
       bytes,
       text: new TextDecoder().decode(bytes),
     };

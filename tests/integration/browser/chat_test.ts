@@ -83,4 +83,9 @@ Deno.test("the chat of the guide works in a browser", async (t) => {
     const stranger = await join("wrong", "kitchen");
     await stranger.getByRole("alert").getByText("the hub does not accept the token").waitFor();
   });
+
+  await t.step("a token that is too long is reported, although the browser hides the hub's answer", async () => {
+    const member = await join("t".repeat(70_000), "kitchen");
+    await member.getByRole("alert").getByText("the token is too long").waitFor();
+  });
 });

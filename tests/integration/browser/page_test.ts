@@ -327,7 +327,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
     await Deno.writeTextFile(tokens, "s3cret ana all\nl1mited bob sub=color.> pub=color.>\n");
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", tokens, "mem:");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--transport", "ws", "--tokens", tokens, "mem:");
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.open();
@@ -338,6 +338,9 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     };
     await enter("two words");
     await says(page, "#token-reason", /^cannot send the token for ws:\S+: it must have one or more letters/);
+    tabs.expectStatus(431);
+    await enter("t".repeat(40_000));
+    await says(page, "#token-reason", /^the token is too long/);
     await enter("wrong");
     await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await enter("s3cret");

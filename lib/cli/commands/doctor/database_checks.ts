@@ -7,10 +7,10 @@ import { DatabaseConnection } from "../../../backends/sqlite/connection.ts";
 import { describeError } from "../../../backends/sqlite/files.ts";
 import { FORMAT } from "../../../backends/store/format.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
-import { lstatIfExists } from "../../../platform/files/paths.ts";
+import { findNameStart, lstatIfExists, resolvePath } from "../../../platform/files/paths.ts";
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
-import { checkSpace, checkTemporaryDirectory } from "./directory_checks.ts";
+import { checkSpace, checkSyncConflicts, checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
 /** Checks a SQLite bus. To read all of its pages takes seconds for a million events. */
@@ -18,6 +18,8 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
   if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
+  const file = resolvePath(path);
+  const sync = checkSyncConflicts(file, `${file.slice(findNameStart(file))}*`);
   try {
     await using connection = await DatabaseConnection.open(path, "maintenance");
     const { table, writeError } = connection;
@@ -33,11 +35,12 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
       walBytes <= 2 * MAX_KEPT_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
+      sync,
       checkTemporaryDirectory(path),
       checkSpace(space),
     ].filter((finding) => finding !== undefined);
   } catch (error) {
-    return [toFinding(problem, "database", error), checkSpace(space)].filter((finding) => finding !== undefined);
+    return [toFinding(problem, "database", error), sync, checkSpace(space)].filter((finding) => finding !== undefined);
   }
 }
 

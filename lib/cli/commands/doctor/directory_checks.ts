@@ -4,6 +4,7 @@
  * @module
  */
 import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
+import { SHARED_INDEX_FILE } from "../../../backends/directory/index/database.ts";
 import { LARGE_DIRECTORY_FILES, LARGE_DIRECTORY_REMEDY } from "../../../backends/directory/index/listing.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import {
@@ -15,14 +16,14 @@ import {
 } from "../../../backends/directory/layout.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
-import { SharedDatabase } from "../../../backends/directory/work/database.ts";
+import { DATABASE_FILE, SharedDatabase } from "../../../backends/directory/work/database.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
 import { FORMAT } from "../../../backends/store/format.ts";
 import { readFence } from "../../../backends/store/move/fence.ts";
 import { formatSize } from "../../../platform/encoding/bytes.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
-import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
 import {
@@ -32,7 +33,7 @@ import {
   STICKY_BIT,
   TEMPORARY_FILE_PREFIX,
 } from "../../../platform/files/writer.ts";
-import { errorReason, isWriteRefused } from "../../../platform/runtime/errors.ts";
+import { errorReason, isWriteRefused, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
@@ -60,6 +61,9 @@ const ORPHAN_AGE_MS = 3_600_000;
 
 /** A check reports a limit if at least this fraction of it is in use. */
 const USAGE_THRESHOLD = 0.95;
+
+/** The text that Syncthing, or Dropbox and Nextcloud, insert into the name of a file that two machines have changed. */
+const CONFLICT_MARK = /\.sync-conflict-\d{8}-\d{6}-\w+| \([^(]*conflicted copy[^)]*\)/;
 
 const FULL_DISK_REMEDY = "remove events with ollie prune, or other files";
 
@@ -94,6 +98,8 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     permissions,
     checkIdentity(path),
     checkSymlinkSafety(path),
+    [`work/${DATABASE_FILE}`, `index/${SHARED_INDEX_FILE}`]
+      .map((file) => checkSyncConflicts(`${path}/${file}`, "index, work, tmp, cursors and id")).find(Boolean),
     await checkIndex(path),
     await checkWork(path, facts),
     await checkSize(path),
@@ -334,6 +340,20 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
     "place",
     `the system removes files in ${temporary} without notice, so events, schedules and work groups can vanish`,
     "to keep them, move the bus to a directory such as ~/bus or /var/lib/ollie/NAME",
+  );
+}
+
+/** Looks for a conflict copy of a database. A synced folder proves nothing, since the tool may ignore the file. */
+export function checkSyncConflicts(database: string, patterns: string): Finding | undefined {
+  const directory = getParentDirectory(database);
+  const files = [database, `${database}-wal`, `${database}-shm`];
+  const copy = tryOrUndefined(() => [...Deno.readDirSync(directory)])
+    ?.find(({ name }) => CONFLICT_MARK.test(name) && files.includes(directory + name.replace(CONFLICT_MARK, "")));
+  return copy && problem(
+    "sync",
+    `a sync tool such as Syncthing or Dropbox copies this bus's database, and has left ${directory}${copy.name}`,
+    `stop the bus's programs, and make the tool ignore ${patterns} on each machine; ` +
+      "then move the conflict copies elsewhere, but keep them, since they may have data that the bus has lost",
   );
 }
 

@@ -5,7 +5,7 @@
  */
 import { parseHubAddress } from "../../../backends/hub/address.ts";
 import { explainRequestFailure } from "../../../backends/hub/connect_error.ts";
-import { type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
+import { explainLongToken, type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { selectProxy } from "../../../platform/network/proxy.ts";
@@ -65,6 +65,8 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
     ];
   }
   if (status === 503 && code !== undefined) return [reached, errorToFinding("token", text.trimEnd(), "retry later")];
+  const tokenFault = explainLongToken(status, response.tokenLength);
+  if (tokenFault !== undefined) return [reached, errorToFinding("token", tokenFault, "")];
   const access = status === 200 ? parseAccess(text) : undefined;
   if (access === undefined) {
     return [problem("server", `${parsed.url} is not a hub: ${status} ${text.split("\n")[0]}`, "correct the address")];
