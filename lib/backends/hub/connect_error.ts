@@ -163,19 +163,23 @@ export async function fetchAccessStatus(address: HubAddress): Promise<AccessStat
   const { token, ca } = address;
   // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
   const probeUrl = resolveHubPath(address, "access");
-  const response = await (denoNetwork?.fetchWithProxyAndCa ?? fetch)(probeUrl, {
-    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
-    // Without the cookie that the WebSocket sends, the hub would refuse a client that has logged in.
-    credentials: "include",
-    redirect: "manual",
-    signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
-  }, ca).catch(async (error) => {
+  const send = (token: string | undefined) =>
+    (denoNetwork?.fetchWithProxyAndCa ?? fetch)(probeUrl, {
+      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      // Without the cookie that the WebSocket sends, the hub would refuse a client that has logged in.
+      credentials: "include",
+      redirect: "manual",
+      signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
+    }, ca);
+  const response = await send(token).catch(async (error) => {
     if (isTimeout(error) || explainLongToken(431, token?.length) === undefined) throw error;
-    // A browser hides the refusal of a large header, which lacks the CORS headers. Infer it if a small request passes.
-    await fetchAccessStatus({ url: address.url, token: undefined, ca });
-    return new Response(null, { status: 431 });
+    // A browser hides the refusal of a large header, which lacks the CORS headers. Infer it if a small request passes,
+    // and the large one fails again. The first may have failed only because the hub had yet to start.
+    await (await send(undefined)).body?.cancel();
+    return await send(token).catch(() => new Response(null, { status: 431 }));
   });
   await response.body?.cancel();
-  const isTokenTooLong = explainLongToken(response.status, token?.length) !== undefined;
-  return { status: response.status, isHubError: response.headers.has(ERROR_CODE_HEADER), isTokenTooLong };
+  const isHubError = response.headers.has(ERROR_CODE_HEADER);
+  const isTokenTooLong = !isHubError && explainLongToken(response.status, token?.length) !== undefined;
+  return { status: response.status, isHubError, isTokenTooLong };
 }

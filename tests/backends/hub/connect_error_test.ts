@@ -4,6 +4,7 @@ import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { explainConnectFailure } from "../../../lib/backends/hub/connect_error.ts";
 import { Tokens } from "../../../lib/servers/hub/mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
+import { startTcpProxy } from "../../support/tcp_proxy.ts";
 
 Deno.test("the reason of a failed connection depends on whether the hub accepts the token", async () => {
   const tokens = await Tokens.parse("secret-of-a-sensor sensor pub=sensor.*\n");
@@ -20,4 +21,16 @@ Deno.test("the reason of a failed connection depends on whether the hub accepts 
     await reasonFor(),
     "the hub requires a token, and none was given (401); in the address, write :TOKEN@ before the host",
   );
+});
+
+Deno.test("a long token is not the reason if the hub was down only at first", async () => {
+  const token = "t".repeat(9000);
+  await using hub = await LocalHub.start("mem:", { tokens: await Tokens.parse(`${token} ann all\n`) });
+  let connectionCount = 0;
+  using proxy = await startTcpProxy(hub.port, (client, server) => {
+    if (++connectionCount === 1) client.destroy();
+    else client.pipe(server).pipe(client);
+  });
+  const address = parseHubAddress(`ws://127.0.0.1:${proxy.port}`, token);
+  assert.match(await explainConnectFailure(address, "it has failed", undefined), /^the server there answers/);
 });
