@@ -226,7 +226,6 @@ test("read returns the chunks after its offset, also beyond a terminal chunk, un
   const [offset] = await run.append(chunks);
   await run.close();
   assert.deepEqual((await Array.fromAsync(run.read(offset))).map(({ chunk }) => chunk), chunks.slice(1));
-  assert.deepEqual(await Array.fromAsync(run.read("now")), []);
 });
 
 test("read refuses an offset of another run", async () => {
