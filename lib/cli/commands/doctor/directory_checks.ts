@@ -23,7 +23,7 @@ import { readFence } from "../../../backends/store/move/fence.ts";
 import { formatSize } from "../../../platform/encoding/bytes.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
-import { getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { findNameStart, getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
 import {
@@ -63,7 +63,10 @@ const ORPHAN_AGE_MS = 3_600_000;
 const USAGE_THRESHOLD = 0.95;
 
 /** The text that Syncthing, or Dropbox and Nextcloud, insert into the name of a file that two machines have changed. */
-const CONFLICT_MARK = /\.sync-conflict-\d{8}-\d{6}-\w+| \([^(]*conflicted copy[^)]*\)/;
+const CONFLICT_MARK = /\.sync-conflict-\d{8}-\d{6}-\w+| \([^(]*conflicted copy.*\)/;
+
+/** The entries of a bus that belong to one machine. */
+const UNSYNCED_ENTRIES = ["index", "work", "tmp", "cursors", "id"];
 
 const FULL_DISK_REMEDY = "remove events with ollie prune, or other files";
 
@@ -98,8 +101,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     permissions,
     checkIdentity(path),
     checkSymlinkSafety(path),
-    [`work/${DATABASE_FILE}`, `index/${SHARED_INDEX_FILE}`]
-      .map((file) => checkSyncConflicts(`${path}/${file}`, "index, work, tmp, cursors and id")).find(Boolean),
+    checkSyncTool(path),
     await checkIndex(path),
     await checkWork(path, facts),
     await checkSize(path),
@@ -341,6 +343,14 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
     `the system removes files in ${temporary} without notice, so events, schedules and work groups can vanish`,
     "to keep them, move the bus to a directory such as ~/bus or /var/lib/ollie/NAME",
   );
+}
+
+function checkSyncTool(path: string): Finding | undefined {
+  const resolved = resolvePath(path);
+  // Without the name of the bus, the patterns would also match the user's other folders.
+  const patterns = UNSYNCED_ENTRIES.map((entry) => `${resolved.slice(findNameStart(resolved))}/${entry}`).join(", ");
+  return checkSyncConflicts(`${path}/work/${DATABASE_FILE}`, patterns) ??
+    checkSyncConflicts(`${path}/index/${SHARED_INDEX_FILE}`, patterns);
 }
 
 /** Looks for a conflict copy of a database. A synced folder proves nothing, since the tool may ignore the file. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { parseHubAddress } from "../../../backends/hub/address.ts";
-import { explainRequestFailure } from "../../../backends/hub/connect_error.ts";
+import { explainRequestFailure, explainUpgradeStatus } from "../../../backends/hub/connect_error.ts";
 import { explainLongToken, type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
@@ -65,6 +65,9 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
     ];
   }
   if (status === 503 && code !== undefined) return [reached, errorToFinding("token", text.trimEnd(), "retry later")];
+  if (code === undefined && (status === 502 || status === 504)) {
+    return [errorToFinding("server", explainUpgradeStatus(status, undefined), "")];
+  }
   const tokenFault = explainLongToken(status, response.tokenLength);
   if (tokenFault !== undefined) return [reached, errorToFinding("token", tokenFault, "")];
   const access = status === 200 ? parseAccess(text) : undefined;

@@ -38,6 +38,7 @@ const EVICTABLE_STALL_MS = 1000;
 const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 const MAX_HEADER_BYTES = 32 * 1024;
+const LARGE_HEADERS_REASON = "the client sent more than 32 KB of headers; its token may be too long";
 
 /** Maximum number of headers. Each takes memory besides its bytes, for as long as its request is open. */
 const MAX_HEADERS = 200;
@@ -238,9 +239,13 @@ export class WsConnections {
     this.#connections.add(connection);
     this.#httpConnections.add(connection);
     connection.on("close", () => this.#removeConnection(connection));
+    const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
     // After an upgrade, `node:http` no longer handles the errors of the stream.
-    connection.on("error", () => {});
-    connection.on("drop", (reason) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason));
+    connection.on("error", (error) => {
+      // `node:http` has answered 431 by itself.
+      if ("code" in error && error.code === "HPE_HEADER_OVERFLOW") logDrop(LARGE_HEADERS_REASON);
+    });
+    connection.on("drop", logDrop);
     if (this.#closing !== undefined) connection.destroy();
     return connection;
   }

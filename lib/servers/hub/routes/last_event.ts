@@ -9,12 +9,12 @@
 import { isUtf8 } from "node:buffer";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
-import { type EventKey, isJsonMediaType, isNewer, type RawEvent } from "../../../core/event/event.ts";
+import { type EventKey, isNewer, type RawEvent } from "../../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { createSizedResponse, declareUtf8 } from "../../http/app.ts";
-import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
+import { detectContentType, parseMediaType, toResponseHeaders } from "../../http/event_message.ts";
 import { matchesEntityTag } from "../../http/static_file.ts";
 import { CLOUD_EVENT_TYPE, type GET_LAST_EVENT, MAX_WAIT_SECONDS } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
@@ -104,9 +104,10 @@ export function createEventResponse(event: RawEvent, source?: string): Response 
 function resolveContentType(payload: Uint8Array, headers: Readonly<Record<string, string>>): string {
   const type = headers["content-type"] || (detectContentType(payload) ?? "application/octet-stream");
   if (UNSAFE_TYPE.test(type)) return declareUtf8("text/plain");
-  // The type of a CloudEvent is one of its attributes, which must not change.
-  if ("ce-type" in headers || /charset=/i.test(type)) return type;
-  return (/^text\//i.test(type) || isJsonMediaType(type)) && isUtf8(payload) ? declareUtf8(type) : type;
+  const mediaType = parseMediaType(type);
+  // A CloudEvent's type is one of its attributes. So change it only for `text/*`, whose default is not UTF-8.
+  const isText = mediaType.startsWith("text/") || (/(?:json|xml|yaml)$/.test(mediaType) && !("ce-type" in headers));
+  return isText && !/charset=/i.test(type) && isUtf8(payload) ? declareUtf8(type) : type;
 }
 
 /** Returns the cache validators for conditional requests. */

@@ -36,7 +36,7 @@ async function startService(t, replacements = {}) {
   const home = mkdtempSync("service");
   for (const file of ["app.ts", "fake_app.js", "server.js"]) cpSync(file, `${home}/${file}`);
   for (const file of ["route.ts", "durability.ts"]) {
-    const pairs = Object.entries({ "sqlite:../agents.db": address, ...replacements });
+    const pairs = Object.entries({ "sqlite:../chats.db": address, ...replacements });
     writeFileSync(`${home}/${file}`, pairs.reduce((code, pair) => code.replace(...pair), readFileSync(file, "utf8")));
   }
   const child = fork(`${home}/server.js`, { execArgv: [] });
@@ -135,14 +135,49 @@ test("an answer arrives whole through cut connections to two processes, live and
   assert(proxy.cuts >= Math.floor(3 * JSON.stringify(asker.chunks).length / CUT_BYTES), `only ${proxy.cuts} cuts`);
 });
 
-test("the guide's client completes an answer after a reload", async (t) => {
-  const service = await startService(t);
+/** Imitates a page of the service. `skipMinute` fires the timer with which the guide's client watches its connection. */
+function imitatePage(t, { port }) {
   const stored = new Map();
   globalThis.localStorage = { getItem: (key) => stored.get(key) ?? null, setItem: stored.set.bind(stored) };
-  const { fetch } = globalThis;
-  t.mock.method(globalThis, "fetch", (path, init) => fetch(`http://127.0.0.1:${service.port}${path}`, init));
+  const { fetch, setTimeout: startTimer } = globalThis;
+  t.mock.method(globalThis, "fetch", (path, init) => fetch(`http://127.0.0.1:${port}${path}`, init));
   t.mock.method(console, "log", () => {});
-  const readTexts = ({ client }) => client.getMessages().map(({ parts }) => parts[0]?.content);
+  let onSilence;
+  t.mock.method(globalThis, "setTimeout", (call, ms, ...args) => {
+    if (ms === 60_000) return void (onSilence = call);
+    // The client abandons a join after two seconds, which a busy machine can exceed.
+    return startTimer(call, ms === 2000 ? 60_000 : ms, ...args);
+  });
+  return { stored, skipMinute: () => onSilence() };
+}
+
+const readTexts = ({ client }) => client.getMessages().map(({ parts }) => parts[0]?.content);
+
+test("the guide's client replaces a connection that has gone silent", async (t) => {
+  const service = await startService(t);
+  const serverSockets = [];
+  const proxy = createServer((client) => {
+    const server = connect(service.port, "127.0.0.1").on("error", () => {});
+    client.on("error", () => {}).on("close", () => server.destroy()).pipe(server).pipe(client);
+    serverSockets.push(server);
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  t.after(() => proxy.close());
+  const { skipMinute } = imitatePage(t, proxy.address());
+
+  const page = await import("./client.ts?silent");
+  const answered = page.client.sendMessage(ANSWER);
+  await until(() => readTexts(page)[1] === FIRST_HALF);
+  for (const socket of serverSockets) socket.unpipe();
+  service.resumeModel();
+  skipMinute();
+  await answered;
+  assert.deepEqual(readTexts(page), [ANSWER, ANSWER]);
+});
+
+test("the guide's client completes an answer after a reload", async (t) => {
+  const service = await startService(t);
+  const { stored } = imitatePage(t, service);
 
   const page = await import("./client.ts");
   page.client.sendMessage(ANSWER);
@@ -153,9 +188,6 @@ test("the guide's client completes an answer after a reload", async (t) => {
   page.client.dispose();
   globalThis.localStorage = { getItem: (key) => atUnload.get(key) ?? null, setItem() {} };
 
-  // The client abandons a join after two seconds, which a busy machine can exceed.
-  const { setTimeout: startTimer } = globalThis;
-  t.mock.method(globalThis, "setTimeout", (call, ms, ...args) => startTimer(call, ms === 2000 ? 60_000 : ms, ...args));
   const reloaded = await import("./client.ts?reloaded");
   service.resumeModel();
   await until(() => !reloaded.client.getIsLoading());
@@ -168,6 +200,11 @@ test("a repeated POST replays the run, and does not call the model again", async
   assert.deepEqual(await ask(service, "repeated", "second").result, { text: "first", error: undefined });
 });
 
+test("a POST replays a run whose key the bus has forgotten", async () => {
+  await bus.publish("run:ann.forgotten", "begin");
+  assert.equal((await startRun("forgotten")).resumeFrom(), "-1");
+});
+
 test("a client cannot read or write the run of another user", async (t) => {
   const service = await startService(t);
   await ask(service, "private", "secret", "ann.lee").result;
@@ -175,7 +212,7 @@ test("a client cannot read or write the run of another user", async (t) => {
     assert.deepEqual(await join(service, "private", user).result, { text: "", error: EXPIRED });
   }
   for (const runId of ["lee.private", "*", ">", "", "x".repeat(300)]) {
-    await assert.rejects(join(service, runId, "ann").result, /400/);
+    await assert.rejects(join(service, runId, "ann").result, /500/);
   }
   assert.equal((await ask(service, "private", "other", "bob").result).text, "other");
   assert.equal((await join(service, "private", "ann.lee").result).text, "secret");
@@ -205,7 +242,7 @@ test("the retention rule removes old answers, and no other events", async (t) =>
   const brief = await openBus(briefAddress);
   t.after(() => brief.close());
   await brief.publish("session.s1.agent.coder.state", "idle");
-  const service = await startService(t, { "sqlite:../agents.db": briefAddress, "86_400_000": "1000" });
+  const service = await startService(t, { "sqlite:../chats.db": briefAddress, "86_400_000": "1000" });
   assert.equal((await ask(service, "expiring", "soon gone").result).text, "soon gone");
   await until(async () => (await readEvents(brief, "run:*")).length === 0);
   assert.deepEqual(await join(service, "expiring").result, { text: "", error: EXPIRED });

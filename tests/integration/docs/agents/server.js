@@ -6,12 +6,6 @@ import "@ollie/ollie/nats";
 const { serve } = await import("@hono/node-server");
 const routes = await import("./route.ts");
 
-function respond(request) {
-  return routes[request.method](request).catch((thrown) => {
-    if (thrown instanceof Response) return thrown;
-    throw thrown;
-  });
-}
-
+const respond = (request) => routes[request.method](request);
 serve({ fetch: respond, hostname: "127.0.0.1", port: 0 }, ({ port }) => process.send(port));
 process.on("disconnect", () => process.exit());

@@ -194,6 +194,8 @@ Deno.test("a payload gets the charset UTF-8 only if it is such a text, and its p
       ["text/plain", utf8, "; charset=utf-8"],
       ["Text/CSV; header=present", utf8, "; charset=utf-8"],
       ["application/ld+json", utf8, "; charset=utf-8"],
+      ["application/x-ndjson", utf8, "; charset=utf-8"],
+      ["application/xml", utf8, "; charset=utf-8"],
       ["text/plain;Charset=ISO-8859-1", utf8, ""],
       ["text/plain", latin1, ""],
       ["application/octet-stream", utf8, ""],
@@ -202,6 +204,8 @@ Deno.test("a payload gets the charset UTF-8 only if it is such a text, and its p
     const { headers } = createEventResponse(withHeaders({ "content-type": type }, payload));
     assert.equal(headers.get("content-type"), type + addition);
   }
+  const cloudEvent = withHeaders({ "content-type": "text/plain", "ce-type": "n" }, utf8);
+  assert.equal(createEventResponse(cloudEvent).headers.get("content-type"), "text/plain; charset=utf-8");
 });
 
 Deno.test("a payload that is a web page cannot run scripts, and has no origin", () => {

@@ -76,19 +76,20 @@ Deno.test("doctor reports a sync tool's conflict copy of a database, with the pa
   const { path } = directory;
   await succeed("pub", "--key", "1", "-d", "x", path, "a");
   assert.equal(await reportSyncTool(path), "");
-  const patterns = Deno.readTextFileSync("docs/reference/files.md").match(/(?<=^\/bus\/)\w+$/gm) ?? [];
+  const entries = Deno.readTextFileSync("docs/reference/files.md").match(/(?<=^\/bus\/)\w+$/gm) ?? [];
+  const patterns = entries.map((entry) => `${path.split("/").at(-1)}/${entry}`);
   for (
     const copy of [
       "index/events.sync-conflict-20260101-120000-ABCDEFG.db-shm",
       "work/groups.sync-conflict-20260101-120000-ABCDEFG.db-wal",
-      "work/groups (Ann's conflicted copy 2026-01-01).db",
+      "work/groups (Ann's conflicted copy 2026-01-01 (1)).db",
       "index/events (conflicted copy 2026-01-01 120000).db",
     ]
   ) {
     Deno.writeTextFileSync(`${path}/${copy}`, "work");
     const report = await reportSyncTool(path);
     assert(report.includes(`has left ${path}/${copy}:`), report);
-    assert.deepEqual(/ignore (.*) on each machine/.exec(report)?.[1].split(/, | and /), patterns);
+    assert.deepEqual(/ignore (.*) on each machine/.exec(report)?.[1].split(", "), patterns);
     assert.equal(Deno.readTextFileSync(`${path}/${copy}`), "work");
     Deno.removeSync(`${path}/${copy}`);
   }
@@ -116,6 +117,14 @@ Deno.test("doctor reports no sync tool in a synced folder where only other files
     await ollie(["work", "-g", "conflict", "--drain", bus, "--", "true"]);
     assert.equal(await reportSyncTool(bus), "");
   }
+});
+
+Deno.test("doctor blames a stopped hub, and not its address, when a proxy answers 502", async () => {
+  await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => {
+    return new Response("<html>", { status: 502 });
+  });
+  const { stdout } = await ollie(["doctor", `ws://127.0.0.1:${proxy.addr.port}/ollie/`]);
+  assert.match(stdout, /^problem +server +the proxy there gets no answer from the hub: start the hub/);
 });
 
 Deno.test("doctor finds events that are dated in the future", async () => {

@@ -234,6 +234,8 @@ Deno.test("--verbose logs why the hub refuses a stream, a line of a batch, a Web
   await expectRefusal(/may not subscribe to "secret"/);
   await peer.say({ type: "color", payload: "red" });
   await expectRefusal(/may not publish/);
+  await peer.say({ type: `__${"x".repeat(100_000)}`, payload: 1 });
+  await expectRefusal(/"__x{900,1000}$/);
 });
 
 Deno.test("the hub drops the permissions that it does not need once it listens", async () => {
