@@ -8,7 +8,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Port } from "../../platform/network/port.ts";
 import { listSubprotocols } from "../../protocols/hub/agreement.ts";
 import { type HubAddress, parseHubAddress } from "./address.ts";
-import { type AccessStatus, explainConnectFailure, explainRequestFailure, fetchAccessStatus } from "./connect_error.ts";
+import { explainConnectFailure, explainRequestFailure, fetchAccessStatus } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { type HubResponse, sendHubRequest } from "./http_request.ts";
 import { PortSocket } from "./port_socket.ts";
@@ -69,7 +69,7 @@ export interface Transport {
    * Asks with which HTTP status the hub, or a proxy in its place, answers this client. No `WebSocket` reports which of
    * them has answered, and those of browsers and of Node hide the status. Without it, each status is the hub's.
    */
-  fetchStatus?(): Promise<AccessStatus>;
+  fetchStatus?(): Promise<{ readonly status: number; readonly isHubError: boolean; readonly isTokenTooLong?: boolean }>;
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
