@@ -2,15 +2,10 @@
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
+import { concatBytes } from "../../../../lib/platform/encoding/bytes.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
-import {
-  encodeFrame,
-  envelopeFrame,
-  OPCODE,
-  RawWebSocket,
-  type SentFrame,
-} from "../../../servers/hub/raw_websocket.ts";
+import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { useTransport } from "../../../servers/hub/transport.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";
@@ -81,14 +76,17 @@ Deno.test("a hub reports the name that exceeds --limit cpu, and answers another 
   const connect = (token: string) => RawWebSocket.connect(hub.port, { headers: { Authorization: `Bearer ${token}` } });
   using eve = await connect("eve");
   using ann = await connect("ann");
-  const pongs = Array<SentFrame>(10_000).fill({ opcode: OPCODE.pong });
+  const pongs = concatBytes(Array<Uint8Array>(10_000).fill(encodeFrame({ opcode: OPCODE.pong })));
   let report: string | undefined;
-  hub.running.stderr.next().then((line) => report = line);
-  await until("the report", async () => {
-    await eve.send(...pongs);
-    await ann.settled();
-    return report !== undefined;
-  });
+  const reported = hub.running.stderr.next().then((line) => report = line ?? "");
+  // The flood has no pauses. With them, a fast hub would spend less than a tenth of its time on it.
+  const flood = async () => {
+    while (report === undefined) {
+      await writeAll(eve.connection, pongs);
+      await ann.settled();
+    }
+  };
+  await Promise.all([reported, flood()]);
   assert.match(report ?? "", /"eve" is limited to 10 percent of the server's time.*--limit cpu=N/);
 });
 
