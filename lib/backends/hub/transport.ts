@@ -69,7 +69,9 @@ export interface Transport {
    * Asks with which HTTP status the hub, or a proxy in its place, answers this client. No `WebSocket` reports which of
    * them has answered, and those of browsers and of Node hide the status. Without it, each status is the hub's.
    */
-  fetchStatus?(): Promise<{ readonly status: number; readonly isHubError: boolean; readonly isTokenTooLong?: boolean }>;
+  fetchStatus?(): Promise<
+    { readonly status: number; readonly isHubError: boolean; readonly isTokenTooLong?: boolean | undefined }
+  >;
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
