@@ -105,7 +105,9 @@ export class Connection {
   async logIn(token: string): Promise<void> {
     const response = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
     const { status } = response;
-    if (status === 400 || status >= 431) throw new BusError(classifyHttpStatus(status), formatHttpRefusal(response));
+    if (status === 400 || status === 431 || status >= 500) {
+      throw new BusError(classifyHttpStatus(status), formatHttpRefusal(response));
+    }
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
     this.#filters = MATCH_ALL;

@@ -15,6 +15,11 @@ export function getParentDirectory(path: string): string {
   return path.slice(0, findNameStart(path)) || ".";
 }
 
+/** Returns the last name of a path. */
+export function getLastName(path: string): string {
+  return path.slice(findNameStart(path));
+}
+
 /** Returns the index at which the last name of a path begins. On Windows, a backslash separates names, too. */
 export function findNameStart(path: string): number {
   const backslash = system.build.os === "windows" ? path.lastIndexOf("\\") : -1;

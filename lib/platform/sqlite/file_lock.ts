@@ -8,7 +8,7 @@
  * @see https://sqlite.org/lockingv3.html
  * @module
  */
-import { findNameStart, getParentDirectory, lstatIfExists } from "../files/paths.ts";
+import { getLastName, getParentDirectory, lstatIfExists } from "../files/paths.ts";
 import { system } from "../runtime/system.ts";
 import { isLocked, Sqlite } from "./sqlite.ts";
 
@@ -31,7 +31,7 @@ export class FileLock implements Disposable {
    */
   constructor(path: string, options?: { readonly readOnly?: boolean }) {
     const directory = system.realPathSync(getParentDirectory(path));
-    this.#path = `${directory.replace(/\/$/, "")}/${path.slice(findNameStart(path))}`;
+    this.#path = `${directory.replace(/\/$/, "")}/${getLastName(path)}`;
     this.#checkFile();
     try {
       this.#sql = new Sqlite(this.#path, options);

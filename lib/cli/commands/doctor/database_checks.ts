@@ -7,7 +7,7 @@ import { DatabaseConnection } from "../../../backends/sqlite/connection.ts";
 import { describeError } from "../../../backends/sqlite/files.ts";
 import { FORMAT } from "../../../backends/store/format.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
-import { findNameStart, lstatIfExists, resolvePath } from "../../../platform/files/paths.ts";
+import { getLastName, lstatIfExists, resolvePath } from "../../../platform/files/paths.ts";
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkSpace, checkSyncConflicts, checkTemporaryDirectory } from "./directory_checks.ts";
@@ -19,7 +19,7 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
   const file = resolvePath(path);
-  const sync = checkSyncConflicts(file, `${file.slice(findNameStart(file))}*`);
+  const sync = checkSyncConflicts(file, `${getLastName(file)}*`);
   try {
     await using connection = await DatabaseConnection.open(path, "maintenance");
     const { table, writeError } = connection;

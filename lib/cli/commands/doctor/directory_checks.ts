@@ -23,7 +23,7 @@ import { readFence } from "../../../backends/store/move/fence.ts";
 import { formatSize } from "../../../platform/encoding/bytes.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
-import { findNameStart, getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { getLastName, getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
 import {
@@ -346,9 +346,9 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
 }
 
 function checkSyncTool(path: string): Finding | undefined {
-  const resolved = resolvePath(path);
+  const name = getLastName(resolvePath(path));
   // Without the name of the bus, the patterns would also match the user's other folders.
-  const patterns = UNSYNCED_ENTRIES.map((entry) => `${resolved.slice(findNameStart(resolved))}/${entry}`).join(", ");
+  const patterns = UNSYNCED_ENTRIES.map((entry) => `${name}/${entry}`).join(", ");
   return checkSyncConflicts(`${path}/work/${DATABASE_FILE}`, patterns) ??
     checkSyncConflicts(`${path}/index/${SHARED_INDEX_FILE}`, patterns);
 }
