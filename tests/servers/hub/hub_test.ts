@@ -133,6 +133,18 @@ Deno.test("a server whose log and onRefused throw still refuses the request, and
   assert.match(errors.messages.join("\n"), /onRefused failed: .*thrown[^]*no disk/);
 });
 
+Deno.test("onRefused receives the reason of a refused message, and of a refused line of a batch", async () => {
+  await using bus = new MemoryBus();
+  const reasons: string[] = [];
+  await using hub = await serveHub(bus, { port: 0, onRefused: (reason) => reasons.push(reason) });
+  using peer = await RawWebSocket.connect(Number(new URL(hub.url).port));
+  await peer.say({ type: "a b", payload: 1 });
+  const { payload } = await peer.hear();
+  const headers = { "content-type": "application/x-ndjson" };
+  const { error } = await (await fetch(`${hub.url}/pub`, { method: "POST", headers, body: "{}" })).json();
+  assert.deepEqual(reasons, [Object(payload).reason, error]);
+});
+
 Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in the end", async () => {
   for (const agrees of [false, true]) {
     await using scene = await memoryHub();

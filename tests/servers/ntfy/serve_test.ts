@@ -79,6 +79,14 @@ Deno.test("each response declares its charset", async () => {
   }
 });
 
+Deno.test("a message escapes the separators at which Python ends a line", async () => {
+  await using served = serveDirectory();
+  await served.bus.publish("a", "1\u00852\u20283");
+  for (const format of ["json", "sse"]) {
+    assert.match(await (await fetch(`${served.url}/a/${format}?poll=1`)).text(), /"1\\u00852\\u20283"/);
+  }
+});
+
 Deno.test("a stream begins with an open message, then has what is published", async () => {
   await using served = serveDirectory();
   const { headers, body } = await fetch(`${served.url}/a/json`);

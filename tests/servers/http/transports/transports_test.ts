@@ -18,6 +18,7 @@ class Scene implements AsyncDisposable {
   readonly #connections = new DisposableStack();
   readonly asked = Promise.withResolvers<void>();
   readonly cancelled = Promise.withResolvers<void>();
+  readonly logged: string[] = [];
 
   constructor(serve: typeof serveOnDeno | typeof serveOnWs) {
     const limits = { maxConnections: 10, maxMessageBytes: 1000 };
@@ -26,7 +27,10 @@ class Scene implements AsyncDisposable {
       hostname: "127.0.0.1",
       port: 0,
       handle,
-      log: (message) => assert.match(message, /^closed a connection from /),
+      log: (message) => {
+        assert.match(message, /^closed a connection from /);
+        this.logged.push(message);
+      },
       ...limits,
     });
   }
@@ -148,6 +152,7 @@ Deno.test("ws refuses a head of more than 32 KiB, and the first bytes of TLS or 
   await using scene = new Scene(serveOnWs);
   assert.match(await scene.ask(`GET /${"x".repeat(32_800)}`), /^HTTP\/1\.1 431 /);
   for (const start of ["\x16\x03\x01", "\x13\0\0\0"]) assert.match(await scene.ask(start), /^HTTP\/1\.1 400 /);
+  assert.match(scene.logged.join("\n"), /^.*more than 32 KB of headers; its token may be too long$/);
 });
 
 Deno.test("the transport ws joins the pieces of a small body, which has no memory budget", async () => {

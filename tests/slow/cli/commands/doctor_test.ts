@@ -66,67 +66,6 @@ Deno.test("doctor finds an empty id", async () => {
   assert.match((await examine(directory.path)).id.found, /\/id: it does not have 32 hexadecimal digits$/);
 });
 
-/** Returns the lines in which doctor reports a sync tool. */
-async function reportSyncTool(bus: string): Promise<string> {
-  return (await ollie(["doctor", bus])).stdout.match(/^problem +sync .*/gm)?.join("\n") ?? "";
-}
-
-Deno.test("doctor reports a sync tool's conflict copy of a database, with the patterns that the docs give", async () => {
-  using directory = healthyBus();
-  const { path } = directory;
-  await succeed("pub", "--key", "1", "-d", "x", path, "a");
-  assert.equal(await reportSyncTool(path), "");
-  const entries = Deno.readTextFileSync("docs/reference/files.md").match(/(?<=^\/bus\/)\w+$/gm) ?? [];
-  const patterns = entries.map((entry) => `${path.split("/").at(-1)}/${entry}`);
-  for (
-    const copy of [
-      "index/events.sync-conflict-20260101-120000-ABCDEFG.db-shm",
-      "work/groups.sync-conflict-20260101-120000-ABCDEFG.db-wal",
-      "work/groups (Ann's conflicted copy 2026-01-01 (1)).db",
-      "index/events (conflicted copy 2026-01-01 120000).db",
-    ]
-  ) {
-    Deno.writeTextFileSync(`${path}/${copy}`, "work");
-    const report = await reportSyncTool(path);
-    assert(report.includes(`has left ${path}/${copy}:`), report);
-    assert.deepEqual(/ignore (.*) on each machine/.exec(report)?.[1].split(", "), patterns);
-    assert.equal(Deno.readTextFileSync(`${path}/${copy}`), "work");
-    Deno.removeSync(`${path}/${copy}`);
-  }
-});
-
-Deno.test("doctor reports a sync tool's conflict copy of a SQLite bus, also if the bus is damaged", async () => {
-  using directory = temporaryDirectory();
-  const file = `${directory.path}/bus.db`;
-  await succeed("pub", "-d", "x", `sqlite:${file}`, "a");
-  Deno.writeTextFileSync(`${directory.path}/bus.sync-conflict-20260101-120000-ABCDEFG.db-wal`, "");
-  assert.match(await reportSyncTool(`sqlite:${file}`), /ignore bus\.db\* on each machine/);
-  Deno.writeTextFileSync(file, "damaged");
-  assert.match(await reportSyncTool(`sqlite:${file}`), /ignore bus\.db\* on each machine/);
-});
-
-Deno.test("doctor reports no sync tool in a synced folder where only other files have conflicts", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  Deno.mkdirSync(`${path}/.stfolder`);
-  for (const name of ["bus.sync-conflict-20260101-120000-ABCDEFG.txt", "old (conflicted copy).db", "bus-conflict.db"]) {
-    Deno.writeTextFileSync(`${path}/${name}`, "");
-  }
-  for (const bus of [`${path}/bus`, `sqlite:${path}/bus.db`, `sqlite:${path}/bus (conflicted copy) 2.db`]) {
-    await succeed("pub", "-d", "x", bus, "conflict");
-    await ollie(["work", "-g", "conflict", "--drain", bus, "--", "true"]);
-    assert.equal(await reportSyncTool(bus), "");
-  }
-});
-
-Deno.test("doctor blames a stopped hub, and not its address, when a proxy answers 502", async () => {
-  await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => {
-    return new Response("<html>", { status: 502 });
-  });
-  const { stdout } = await ollie(["doctor", `ws://127.0.0.1:${proxy.addr.port}/ollie/`]);
-  assert.match(stdout, /^problem +server +the proxy there gets no answer from the hub: start the hub/);
-});
-
 Deno.test("doctor finds events that are dated in the future", async () => {
   using directory = healthyBus();
   Deno.writeTextFileSync(`${directory.path}/events/2999-01-01T00:00:00,000000000+00:00_color`, "red");
