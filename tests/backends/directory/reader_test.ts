@@ -18,7 +18,11 @@ const CORRUPT = sqliteError("database disk image is malformed");
 const MISSING = new Deno.errors.NotFound("a missing file");
 
 /** Makes a method of the index on disk fail some times. Each update calls `listIncomplete`. */
-function failIndex(method: "head" | "listIncomplete" | "totals", error: Error, times = Infinity): Disposable {
+function failIndex(
+  method: "head" | "listIncomplete" | "findLastTombstoneSeq",
+  error: Error,
+  times = Infinity,
+): Disposable {
   const original = EventIndex.prototype[method];
   return replaceMethod(EventIndex.prototype, method, function (this: EventIndex, ...args: unknown[]) {
     if (this.database.directory !== undefined && times-- > 0) throw error;
@@ -29,7 +33,7 @@ function failIndex(method: "head" | "listIncomplete" | "totals", error: Error, t
 for (
   const [when, method, error, isRebuilt] of [
     ["its index is corrupt from the start", "head", CORRUPT, true],
-    ["it finds the index corrupt", "totals", CORRUPT, true],
+    ["it finds the index corrupt", "findLastTombstoneSeq", CORRUPT, true],
     ["a file vanishes during the update", "listIncomplete", MISSING, false],
   ] as const
 ) {
@@ -48,7 +52,7 @@ for (
 
 for (
   const [when, method, error, message] of [
-    ["each new index is corrupt", "totals", CORRUPT, /^cannot read the index of .*malformed/],
+    ["each new index is corrupt", "findLastTombstoneSeq", CORRUPT, /^cannot read the index of .*malformed/],
     ["a file vanishes during each update", "listIncomplete", MISSING, /^cannot subscribe to /],
   ] as const
 ) {
@@ -67,7 +71,7 @@ Deno.test("a query fails and keeps the positions in the index when its error is 
   make(path, [A]);
   const cursor = await cursorAtStart(path);
   await using bus = new DirectoryBus(path);
-  using _ = failIndex("totals", new Error("an unknown fault"), 1);
+  using _ = failIndex("findLastTombstoneSeq", new Error("an unknown fault"), 1);
   await assert.rejects(bus.totals(), /^BusError: cannot read the index of .*: an unknown fault$/);
   assert.deepEqual(await readStored(path, { cursor }), [A]);
 });

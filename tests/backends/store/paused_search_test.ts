@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseTable } from "../../../lib/backends/sqlite/schema.ts";
 import { runToEnd } from "../../../lib/backends/store/steps.ts";
+import { searchPage } from "../../../lib/backends/store/table_pages.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
@@ -23,7 +24,7 @@ Deno.test("a page reports an earlier removal when the tombstone moves to an even
   const { id } = await bus.publish("a", "read");
   await bus.prune({ keep: 1 });
   const table = new DatabaseTable(stack.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close()));
-  const search = table.searchPage("afterSeq", 0, { filters: ["a"], upTo: 2, removedAfter: 0, limit: 10 });
+  const search = searchPage(table, "afterSeq", 0, { filters: ["a"], upTo: 2, removedAfter: 0, limit: 10 });
   assert(!search.next().done);
   await bus.prune({ keep: 0 });
   assert.deepEqual(runToEnd(search).map((row) => [row.id, row.removed > 0]), [[id, true]]);

@@ -7,6 +7,7 @@
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import { runToEnd } from "../../store/steps.ts";
+import { findLatest } from "../../store/table_topics.ts";
 import { parseEventId } from "../event_id.ts";
 import { ORIGINAL_HEADER, TIME_HEADER } from "../headers.ts";
 import type { NatsPublisher } from "../publisher.ts";
@@ -63,10 +64,10 @@ export class LogCopy {
     this.#ledger = ledger;
     this.#head = table.head();
     this.#lastSequence = after;
-    for (const { topicId, seq, key } of runToEnd(table.findLatest([">"], this.#head.seq))) {
+    for (const { topicId, seq, key } of runToEnd(findLatest(table, [">"], this.#head.seq))) {
       this.#topics.set(topicId, { newest: { seq, key }, latestKey: "", newestSequence: 0, lastSequence: 0 });
     }
-    this.#retainedSeqs = new Set(runToEnd(table.findLatest([">"], this.#head.seq, "retained")).map(({ seq }) => seq));
+    this.#retainedSeqs = new Set(runToEnd(findLatest(table, [">"], this.#head.seq, "retained")).map(({ seq }) => seq));
   }
 
   /** Copies the next rows. Returns the sequence of each one's message, if it has one. */

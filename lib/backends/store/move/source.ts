@@ -9,6 +9,7 @@ import { yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import type { SavedProducer } from "../producers.ts";
+import { readPage } from "../table_pages.ts";
 
 /** The limits of a page. One event may exceed its bytes. */
 const PAGE = { rows: 4096, bytes: 4 * 1024 * 1024 } as const;
@@ -72,7 +73,7 @@ export class MoveSource {
     const query = { filters: [">"], upTo: table.head().seq, removedAfter: 0, limit: PAGE.rows, withContent: true };
     const total = table.readTotals().events;
     let [done, loaded] = [0, 0];
-    for (let rows: Row[] = []; (rows = table.readPage("afterSeq", rows.at(-1)?.seq ?? 0, query)).length > 0;) {
+    for (let rows: Row[] = []; (rows = readPage(table, "afterSeq", rows.at(-1)?.seq ?? 0, query)).length > 0;) {
       for (const page of divideByBytes(rows)) {
         const entries = page.map((row) => ({ row, event: row.removed > 0 ? undefined : this.#load(row) }));
         yield entries;

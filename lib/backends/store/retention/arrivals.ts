@@ -7,6 +7,7 @@
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { type EventTable, type Row, ROWS_PER_PAGE } from "../event_table.ts";
 import type { Counts } from "../summaries.ts";
+import { readPage } from "../table_pages.ts";
 import { exceedsLimits, type Rule } from "./rules.ts";
 
 /** The new events of one rule. */
@@ -38,7 +39,7 @@ export class ArrivalCounter {
     if (last?.table !== table || seq - last.seq > ROWS_PER_PAGE) return true;
     if (seq === last.seq) return false;
     const query = { filters: [">"], upTo: seq, removedAfter: seq, limit: ROWS_PER_PAGE };
-    return table.readPage("afterSeq", last.seq, query).some((row) => this.#count(row));
+    return readPage(table, "afterSeq", last.seq, query).some((row) => this.#count(row));
   }
 
   /** Begins the next batch. */

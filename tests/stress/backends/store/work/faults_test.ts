@@ -67,9 +67,9 @@ Deno.test("an operator counts all waiting jobs if the index is removed meanwhile
   await using bus = new DirectoryBus(path);
   await bus.work("g").return();
   for (const payload of "123") await bus.publish("a", payload);
-  const { readPage } = EventIndex.prototype;
-  EventIndex.prototype.readPage = () => {
-    EventIndex.prototype.readPage = readPage;
+  const { readRows } = EventIndex.prototype;
+  EventIndex.prototype.readRows = () => {
+    EventIndex.prototype.readRows = readRows;
     Deno.removeSync(`${path}/index`, { recursive: true });
     throw new CorruptDatabaseError("its files were removed");
   };
