@@ -2,7 +2,6 @@
  * Ends what lib keeps on purpose beyond a bus or a server, so that Deno's checks for leaks report only the rest.
  * `deno task test` preloads this module, and `temporary.ts` imports it for a plain `deno test`.
  */
-import { closeRemovedDescriptors } from "../../lib/backends/sqlite/lineage.ts";
 import { hasWaitingTurns } from "../../lib/platform/async/fair_share.ts";
 
 const { setTimeout } = globalThis;
@@ -11,6 +10,8 @@ const { setTimeout } = globalThis;
 const MAX_WAITS = 2000;
 
 Deno.test.afterEach(async () => {
+  // A static import would load the store before a test file can change its sizes.
+  const { closeRemovedDescriptors } = await import("../../lib/backends/sqlite/lineage.ts");
   // `lineage.ts` keeps the descriptor of a database that is in use or damaged, since closing it would release locks.
   closeRemovedDescriptors();
   // The scheduler belongs to the process. It has a timer after a long burst, and for each account that sits out.

@@ -20,6 +20,7 @@ import {
   type Query,
   type Receipt,
 } from "./bus_model.ts";
+import { compareCounts } from "./counts.ts";
 import { PAST_TIMES, type QueryPlan, type Step, type Steps, TOPICS } from "./steps.ts";
 
 const RETRIES = 1;
@@ -104,6 +105,8 @@ class Driver implements AsyncDisposable {
         return this.#prune(values);
       case "overtake":
         return this.#overtake(values);
+      case "count":
+        return compareCounts(this.#session.bus, this.#model, values);
       case "cancel":
         return this.#cancel(values);
       case "restart":
@@ -152,7 +155,7 @@ class Driver implements AsyncDisposable {
     // A cursor or a group may take such a copy for a repeat: see docs/limits.md.
     if (mayReuseId && this.#cursors.size + this.#model.groups.size > 0) return;
     // A backdated copy may overtake the events that no reader has seen.
-    if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds();
+    if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds({ last: 1 });
     const event = this.#model.publish(draft, await publish());
     if (event !== undefined && !mayReuseId) {
       assert.equal(this.#model.log.find(({ id }) => id === event.id), event, "the id of a removed event is not reused");
@@ -284,7 +287,7 @@ class Driver implements AsyncDisposable {
     await this.#prune({ keep, keepLatest: false });
     await this.#publish({ topic: TOPICS[0], payload: "last" });
 
-    if (isLive) owed.push(...model.log.slice(firstLive));
+    if (isLive) owed.push(...model.log.slice(firstLive).filter((event) => matches(query.filters, event)));
     else received.push(...await take(events, Infinity));
     while (isLive && received.at(-1)?.id !== owed.at(-1)?.id) received.push(...await take(events, 1));
     const removed = stored.filter(({ isRemoved }) => isRemoved);
@@ -326,7 +329,7 @@ class Driver implements AsyncDisposable {
     return times[number % times.length];
   }
 
-  async #listStoredIds(from: "start" | "latest" = "start"): Promise<string[]> {
+  async #listStoredIds(from: StartPosition = "start"): Promise<string[]> {
     await using events = this.#session.bus.subscribe(">", {
       from,
       until: "now",

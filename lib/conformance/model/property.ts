@@ -29,11 +29,19 @@ export function testModel(backend: Backend | StoringBackend, { hasRetained = tru
         const source = createStore?.() ?? await backend.open(resources);
         await runSteps({ source, access, hasRetained, reusesIds }, steps);
       });
-      const runs = readInteger("OLLIE_MODEL_RUNS");
-      const seed = readInteger("OLLIE_MODEL_SEED") ?? (runs === undefined ? index : undefined);
-      await fc.assert(property, { numRuns: runs ?? defaultRuns, seed, endOnFailure: runs === undefined });
+      await fc.assert(property, chooseRuns(defaultRuns, index));
     });
   }
+}
+
+/** Returns the options of `fc.assert`: the default runs, or those that the environment asks for. */
+export function chooseRuns(
+  defaultRuns: number,
+  defaultSeed: number,
+): { numRuns: number; seed: number | undefined; endOnFailure: boolean } {
+  const runs = readInteger("OLLIE_MODEL_RUNS");
+  const seed = readInteger("OLLIE_MODEL_SEED") ?? (runs === undefined ? defaultSeed : undefined);
+  return { numRuns: runs ?? defaultRuns, seed, endOnFailure: runs === undefined };
 }
 
 function readInteger(variable: string): number | undefined {

@@ -34,6 +34,8 @@ export interface Steps {
   prune: { keep: number; keepLatest: boolean };
   /** Publishes `before`, begins a read of all events, and publishes `during` and prunes while that is half done. */
   overtake: { backlog: number; before: Draft[]; during: Draft[]; keep: number; isLive: boolean; resumable: boolean };
+  /** Compares the counts of the topics that match, the totals and the catalog. Only for a bus that has all of them. */
+  count: readonly string[];
   /** Cancels a schedule, which it picks by number. */
   cancel: number;
   restart: null;
@@ -43,7 +45,7 @@ export interface Steps {
 export type Step = { [Kind in keyof Steps]: readonly [Kind, Steps[Kind]] }[keyof Steps];
 
 /** Generates one of the values once in `period` times, and otherwise `undefined`. */
-function pickRarely<const Value>(period: number, ...values: Value[]): fc.Arbitrary<Value | undefined> {
+export function pickRarely<const Value>(period: number, ...values: Value[]): fc.Arbitrary<Value | undefined> {
   return fc.oneof({ weight: period - 1, arbitrary: fc.constant(undefined) }, fc.constantFrom(...values));
 }
 
@@ -100,14 +102,28 @@ const filters = fc.constantFrom(
 const name = fc.constantFrom("one", "two");
 const order = fc.constantFrom<WorkOrder>("none", "topic", "id");
 const answers = fc.array(fc.constantFrom<Answer>("ack", "retry", "fail", "release"), { maxLength: 5 });
-const plan = fc.record<QueryPlan>({
-  filters,
-  from: fc.constantFrom(...START_KINDS),
-  anchor: fc.nat(30),
-  last: fc.integer({ min: 1, max: 4 }),
-  end: fc.option(fc.nat(30), { nil: undefined, freq: 2 }),
-  resumable: fc.boolean(),
-});
+const plan = generatePlan(filters, 30, 4);
+
+/**
+ * Generates subscriptions.
+ *
+ * @param maxAnchor the highest number by which one picks an event
+ * @param maxLast the most events that one counts back from the end
+ */
+export function generatePlan(
+  filters: fc.Arbitrary<readonly string[]>,
+  maxAnchor: number,
+  maxLast: number,
+): fc.Arbitrary<QueryPlan> {
+  return fc.record({
+    filters,
+    from: fc.constantFrom(...START_KINDS),
+    anchor: fc.nat(maxAnchor),
+    last: fc.integer({ min: 1, max: maxLast }),
+    end: fc.option(fc.nat(maxAnchor), { nil: undefined, freq: 2 }),
+    resumable: fc.boolean(),
+  });
+}
 
 const burst = fc.array(generateDraft(40).map((draft) => ({ ...draft, time: undefined })), { maxLength: 5 });
 const fewTopics = fc.array(fc.record({ topic: fc.constantFrom(TOPICS[0], TOPICS[1]), payload: fc.constant("1") }), {
@@ -124,7 +140,12 @@ const overtake = fc.record({
   resumable: fc.boolean(),
 });
 
-function weighStep<Kind extends keyof Steps>(weight: number, kind: Kind, values: fc.Arbitrary<Steps[Kind]>) {
+/** Returns a kind of step as a choice for `fc.oneof`. */
+export function weighStep<Kind extends keyof Steps>(
+  weight: number,
+  kind: Kind,
+  values: fc.Arbitrary<Steps[Kind]>,
+): { weight: number; arbitrary: fc.Arbitrary<[Kind, Steps[Kind]]> } {
   return { weight, arbitrary: fc.tuple(fc.constant(kind), values) };
 }
 
