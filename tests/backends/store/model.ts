@@ -2,7 +2,9 @@
  * Compares the local stores with the model of a bus, on steps that concern the log: late events, removals, many topics,
  * each kind of read, and counts. `model_test.ts` loads this module with small sizes, so that a run fills many chunks.
  */
-import { direct } from "../../../lib/conformance/backend.ts";
+import assert from "node:assert/strict";
+import { measureStoredEvent } from "../../../lib/backends/store/event_table.ts";
+import { direct, type Store } from "../../../lib/conformance/backend.ts";
 import type { Draft } from "../../../lib/conformance/model/bus_model.ts";
 import { runSteps } from "../../../lib/conformance/model/driver.ts";
 import * as fc from "../../../lib/conformance/model/fast_check.ts";
@@ -28,7 +30,7 @@ const topic = fc.oneof(fc.constantFrom(...BUSY_TOPICS), fc.constantFrom(...RARE_
 
 const filters = fc.oneof(
   fc.array(topic, { minLength: 1, maxLength: 3 }),
-  fc.array(fc.constantFrom("a.*", "b.*", "b.>", "b.c.*", "é/%.*", "*.p", "*.x", "*.s/", "*.*.q"), {
+  fc.array(fc.constantFrom("a.y", "b.q", "a.*", "b.*", "b.>", "b.c.*", "é/%.*", "*.p", "*.x", "*.s/", "*.*.q"), {
     minLength: 1,
     maxLength: 4,
   }),
@@ -87,6 +89,19 @@ const readEachTopic = TOPICS.flatMap((topic) =>
 const steps = fc.noBias(fc.tuple(history, fc.array(step, { minLength: 100, maxLength: 100 })))
   .map(([history, steps]): Step[] => [...history, ...readEachTopic, ...steps, ...readEachTopic, ["count", [">"]]]);
 
+/** Compares the sizes by which a store prunes with those of its events. */
+async function compareSizes(store: Store): Promise<void> {
+  await using bus = store.open();
+  const sumSizes = async (filter: string) => {
+    const events = await Array.fromAsync(bus.subscribe(filter, { from: "start", until: "now", includeExpired: true }));
+    return events.reduce((sum, event) => sum + measureStoredEvent(event), 0);
+  };
+  assert.equal(await sumSizes(">"), (await bus.measureStorage?.())?.bytes);
+  const maxBytes = Math.floor(await sumSizes("a.*") / 2);
+  await bus.prune?.({ filter: "a.*", maxBytes });
+  assert(await sumSizes("a.*") <= maxBytes, "prune counts the whole size of each topic");
+}
+
 /** Compares each local store with the model, as a step of a test. */
 export async function compareWithModel(t: Deno.TestContext): Promise<void> {
   for (const [seed, store] of defineLocalStores({ sync: false }).entries()) {
@@ -94,7 +109,11 @@ export async function compareWithModel(t: Deno.TestContext): Promise<void> {
       await using stack = new AsyncDisposableStack();
       const createStore = await store.start(stack);
       const subject = { access: direct, hasRetained: true, reusesIds: store.name === "a directory" };
-      const property = fc.asyncProperty(steps, (steps) => runSteps({ ...subject, source: createStore() }, steps));
+      const property = fc.asyncProperty(steps, async (steps) => {
+        const source = createStore();
+        await runSteps({ ...subject, source }, steps);
+        await compareSizes(source);
+      });
       await fc.assert(property, chooseRuns(RUNS[store.name], seed));
     });
   }
