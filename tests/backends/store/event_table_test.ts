@@ -34,7 +34,7 @@ function deleteTopics(table: Connection, topics: string[], upTo = MAX_SEQ): void
 
 // Numbers and epochs.
 
-Deno.test("a table gives no number twice, also if its last row is deleted or another process writes", () => {
+Deno.test("a table gives no number twice when one has no row, or another process writes", () => {
   using directory = temporaryDirectory();
   using own = new Connection(`${directory.path}/log.db`);
   using other = new Connection(`${directory.path}/log.db`);

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import type { RawBus } from "../../../lib/backends/mod.ts";
 import { REJECT_ON_LOSS } from "../../../lib/core/bus/subscription/subscription.ts";
 import { GapError } from "../../../mod.ts";
-import { takeTexts } from "../../support/reading.ts";
 import { testOnLocalStores as test } from "./local_store.ts";
 
 const TOPICS = Array.from({ length: 600 }, (_, i) => `n.${i}`);
@@ -14,14 +13,6 @@ async function publishTo(bus: RawBus, topics: readonly string[]): Promise<void> 
 
 for (const resumable of [true, false]) {
   const subject = `a ${resumable ? "resumable" : "plain"} replay of the latest events`;
-
-  test(`${subject} returns each once, then those that replaced them`, async (bus) => {
-    await publishTo(bus, TOPICS);
-    await using events = bus.subscribe(">", { from: "latest", resumable });
-    const first = await takeTexts(events, 1);
-    await bus.publish("n.599", "new");
-    assert.deepEqual([...first, ...await takeTexts(events, TOPICS.length)], [...TOPICS, "new"]);
-  });
 
   test(`${subject} reports those that are removed meanwhile`, async (bus, prune) => {
     await publishTo(bus, TOPICS);

@@ -3,14 +3,16 @@ import assert from "node:assert/strict";
 import { DATABASE_ID_FORMAT } from "../../../lib/backends/store/database_id.ts";
 import { type EventTable, ROWS_PER_PAGE, type TableHead } from "../../../lib/backends/store/event_table.ts";
 import {
+  formatPosition,
   type Offset,
+  parsePosition,
   readNewRows,
   SharedEventCache,
   TableLog,
   type TableReader,
 } from "../../../lib/backends/store/log.ts";
 import type { StartPosition } from "../../../lib/core/bus/position/position.ts";
-import type { Page } from "../../../lib/core/bus/subscription/log.ts";
+import type { Log, Page } from "../../../lib/core/bus/subscription/log.ts";
 import { Tails } from "../../../lib/core/bus/subscription/tail.ts";
 import { GapError } from "../../../lib/core/event/errors.ts";
 import { RawEvent } from "../../../lib/core/event/event.ts";
@@ -24,6 +26,7 @@ interface Read {
   readonly from: StartPosition;
   readonly isResumable?: boolean;
   readonly isLive?: boolean;
+  readonly includeExpired?: boolean;
   /** The date before which the subscription ends. */
   readonly before?: number;
   /** The number of the first event since the call of `subscribe`. */
@@ -74,7 +77,7 @@ class Reader implements TableReader, Disposable {
   async subscribe(read: Read): Promise<string> {
     const names: string[] = [];
     this.positions = [];
-    const log = this.#openLog(read);
+    const log = this.openLog(read);
     const addPages = async (pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>) => {
       for await (const { entries } of pages) {
         for (const { content, offset } of entries) {
@@ -88,11 +91,13 @@ class Reader implements TableReader, Disposable {
     read.beforeStart?.();
     const { after, snapshot } = await log.locate(head);
     await addPages(snapshot?.pages ?? []);
-    await addPages(log.scan(after, read.isLive ? await log.head() : head));
+    await addPages(log.scan(after, read.isLive ? await log.head() : head, false));
     return names.join(" ");
   }
 
-  #openLog({ from, isResumable = false, isLive = false, before, firstLive, beforePage }: Read): TableLog {
+  /** Opens the log for a subscription. Each event is gone when it is loaded. */
+  openLog(read: Read): Log<Offset> {
+    const { from, isResumable = false, isLive = false, includeExpired, before, firstLive, beforePage } = read;
     let pages = 0;
     return new TableLog({
       filters: [">"],
@@ -100,6 +105,7 @@ class Reader implements TableReader, Disposable {
       from,
       before: before === undefined ? undefined : toTime(before),
       isLive,
+      includeExpired,
       signal: new AbortController().signal,
       reservePage() {
         beforePage?.[++pages]?.();
@@ -142,6 +148,12 @@ Deno.test("a read of the last events leaves out an earlier one with the same tim
   assert.equal(await reader.subscribe({ from: { last: 2 } }), "b2 c3");
 });
 
+Deno.test("a read of the last events counts by arrival when one is dated in the future", async () => {
+  using reader = new Reader("a@50", "b");
+  reader.table.now = 10;
+  assert.equal(await reader.subscribe({ from: { last: 1 } }), "b2");
+});
+
 Deno.test("a read of the latest events has no gap for one that the store finds missing at its start", async () => {
   using reader = new Reader("a", "a");
   reader.confirmRows = () => (reader.table.remove(2), reader.update());
@@ -172,12 +184,12 @@ Deno.test("a read of the latest events has one of each topic when they are repla
 });
 
 Deno.test("a resumable read of the latest events has a gap only for one that was the latest", async () => {
-  using reader = new Reader("a", "a", "b");
+  using reader = new Reader("a", "a", "b", "d");
   const beforeStart = () => {
     reader.table.append("c");
-    reader.table.remove(1, 3, 4);
+    reader.table.remove(1, 3, 5);
   };
-  assert.equal(await reader.subscribe({ from: "latest", isResumable: true, beforeStart }), "a2 (b3) (c4)");
+  assert.equal(await reader.subscribe({ from: "latest", isResumable: true, beforeStart }), "a2 (b3) d4 (c5)");
 });
 
 Deno.test("each kind of read reports a tombstone beyond its end once", async () => {
@@ -204,6 +216,30 @@ Deno.test("a read reports a removal that comes just before its last page", async
   };
   const read = { from: "start", isResumable: true, beforePage: { 2: removeEvents } } as const;
   assert.equal(await reader.subscribe(read), "a1 b2 d4 (c5)");
+});
+
+Deno.test("a position before a tombstone differs from that of a reader with the later events in memory", async () => {
+  using reader = new Reader("a", "b");
+  const { epoch } = reader.table.head();
+  reader.table.remove(2);
+  await reader.subscribe({ from: { after: `${epoch}.0` }, isResumable: true });
+  const [position = ""] = reader.positions;
+  assert.notEqual(position, `${epoch}.1`);
+  assert.equal(formatPosition(parsePosition(position, reader.ids)), position);
+});
+
+Deno.test("an expired event is no gap when it is removed after its row was read", async () => {
+  using reader = new Reader("a");
+  reader.table.database.run("UPDATE log SET expires = 1");
+  const loaded = await Array.fromAsync([false, true], async (includeExpired) => {
+    const log = reader.openLog({ from: "start", includeExpired });
+    const head = await log.head();
+    const [{ entries: [{ content }] }] = await Array.fromAsync(log.scan({ ...head, seq: 0 }, head, false));
+    assert(content !== undefined && "isRemoved" in content);
+    const event = log.load?.(content);
+    return event instanceof RawEvent ? event.topic : event;
+  });
+  assert.deepEqual(loaded, ["none", "a"]);
 });
 
 Deno.test("a read since a date gets a tombstone with an earlier date, which stands for a missed event", async () => {

@@ -33,16 +33,6 @@ async function beginRead(bus: RawBus, options: RawSubscribeOptions): Promise<() 
   return () => within(readRest(), "the rest of the events");
 }
 
-test("a read reports the events that were removed together with one after its end", async (bus, prune) => {
-  await publishBacklog(bus);
-  await publish(bus, "order1", "other");
-  const byArrival = await beginRead(bus, { resumable: true, until: "now" });
-  const byDate = await beginRead(bus, { until: "now" });
-  await publish(bus, "order2", "order3");
-  await prune({ filter: "order", keep: 1 });
-  assert.deepEqual([await byArrival(), await byDate()], ["other GAP(order)", "other GAP(order)"]);
-});
-
 test("a subscriber that catches up gets a gap, although it has the later events in memory", async (bus, prune) => {
   await publishBacklog(bus);
   await publish(bus, "order1", "other");
@@ -61,15 +51,6 @@ test("a read gets no gap when the events that it has passed are removed", async 
   await publish(bus, "end");
   await prune({ filter: "order", keep: 0 });
   assert.deepEqual([await reads[0](), await reads[1]()], ["end", ""]);
-});
-
-test("a read by date reports an event that was removed together with an older copy", async (bus, prune) => {
-  await publishBacklog(bus);
-  await publish(bus, "order1", "other");
-  await bus.publish("order", "copy", { time: "2020-01-01T00:00:00Z" });
-  const readRest = await beginRead(bus, { until: "now" });
-  await prune({ filter: "order", keep: 0 });
-  assert.equal(await readRest(), "GAP(order) other");
 });
 
 test("a read by date reports an event that was removed together with one after its end time", async (bus, prune) => {

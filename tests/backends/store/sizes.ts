@@ -24,7 +24,7 @@ export async function importWithSizes<Module>(
   const hooks = registerHooks({
     load(url, context, loadNext) {
       const loaded = loadNext(url, context);
-      if (!url.startsWith(STORE_URL)) return loaded;
+      if (loaded instanceof Promise || !url.startsWith(STORE_URL)) return loaded;
       return { ...loaded, source: String(loaded.source).replace(/\bconst ([A-Z_]+) = [\d_]+;/g, replaceSize) };
     },
   });
