@@ -1,6 +1,6 @@
 /**
  * The changes of an {@linkcode EventTable}: it takes sequence numbers, begins epochs, adds events, and turns them into
- * tombstones. Each change corrects the summaries in the same transaction.
+ * tombstones. The invariants are listed in `log.ts`.
  *
  * @module
  */
@@ -37,7 +37,7 @@ const INSERT_ANY = buildInsert([...USUAL_COLUMNS, "retained", "late", "priority"
 /** A row of another table, with the key that it has in this one. */
 export type CopiedRow = Omit<NewRow, "topic"> & Pick<Row, "topic" | "removed">;
 
-/** The values that each commit needs. They hold until a rollback, or a commit of another connection. */
+/** The values that each commit needs. They hold until a rollback or another commit (invariant 10). */
 interface WriteCache {
   readonly version: number;
   /** The ids of the topics that were written lately. */
@@ -59,7 +59,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
 
   /**
    * Whether this object's epoch has begun. Until then, a transaction that takes numbers must be synced before it is
-   * visible.
+   * visible (invariant 2).
    */
   get hasEpoch(): boolean {
     const hasEpoch = this.#hasEpoch || this.findEpochEnd(this.#epoch) !== undefined;
@@ -67,7 +67,11 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
     return hasEpoch;
   }
 
-  /** Allocates sequence numbers. `change` receives the last number, and returns the new last one. */
+  /**
+   * Allocates sequence numbers, and upholds invariants 1, 2 and 4.
+   *
+   * @param change receives the last number, and returns the new last one
+   */
   allocateSeqs(change: (last: number) => number): void {
     const before = this.readEnd().upTo;
     const last = change(before);
@@ -82,7 +86,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
     this.#getWriteCache().end = undefined;
   }
 
-  /** Adds events with new numbers, in their order. */
+  /** Adds events with new numbers, in their order. It marks the late ones and the future ones (invariants 3 and 8). */
   insert(rows: readonly NewRow[]): void {
     const last = rows.at(-1);
     if (last === undefined) return;
@@ -155,7 +159,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
     const stored = new Set(this.database.allNumbers(select, formatList(candidates.map(({ seq }) => seq))));
     const rows = candidates.filter(({ seq }) => stored.delete(seq)).sort((a, b) => a.seq - b.seq);
     this.summaries.remove(rows);
-    // A read by arrival and a read by date must each find a tombstone after the events that it has missed.
+    // Invariants 5 and 7: of each topic, the last unexpired event by number and the last by date stay as tombstones.
     const lastByTopic = new Map<number, { readonly seq: number; readonly byDate: Row }>();
     for (const row of rows.filter(({ expires }) => !hasPassed(expires))) {
       const { byDate = row } = lastByTopic.get(row.topicId) ?? {};
@@ -195,7 +199,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
   }
 
   /**
-   * Deletes topics, and merges their tombstones into the one for all topics.
+   * Deletes topics, and merges their tombstones into the one for all topics (invariant 5).
    *
    * @param ids topic ids from `findUnusedTopics`
    * @param upTo the last sequence number that the search has seen. A topic with a later row stays

@@ -3,7 +3,8 @@
  *
  * A page of all topics is a range of rows. A page of some topics comes from the summaries (`summaries.ts`), or from a
  * scan if that ends first. The summaries are in order of arrival and have only stored events. So the late events of a
- * page by date, and the tombstones of any page, are read from their indexes and merged in.
+ * page by date, and the tombstones of any page, are read from their indexes and merged in. The invariants are listed
+ * in `log.ts`.
  *
  * @module
  */
@@ -77,10 +78,7 @@ export function readPage<Name extends Order>(
   return table.database.withSnapshot(() => runToEnd(searchPage(table, order, start, query)));
 }
 
-/**
- * Reads a page in steps. An event that is removed meanwhile is in the page, or else its tombstone is found as if the
- * removal had come first.
- */
+/** Reads a page in steps, between which other processes may commit (invariant 9). */
 export function* searchPage<Name extends Order>(
   table: EventTable,
   order: Name,
@@ -153,7 +151,7 @@ function* readByTopics(
   const merge = (statement: "late" | "tombstones", ids: readonly number[]) => {
     const others = readInRange(table, order, statement, start, query, limit, formatList(ids));
     if (others.length === 0) return;
-    // A tombstone replaces the row that was read before its removal, since it also stands for earlier events.
+    // Invariant 9. A tombstone replaces the row that was read before its removal, since it stands for earlier events.
     const bySeq = new Map([...rows, ...others].map((row) => [row.seq, row]));
     rows = [...bySeq.values()].sort((a, b) => isAfter(a, b) === (direction === "ASC") ? 1 : -1).slice(0, limit);
   };
@@ -190,6 +188,7 @@ function searchSummaries(
   upTo: number,
 ) {
   const { column, direction, findSample } = PAGE_QUERIES[order];
+  // By invariant 3, a sample turns a date into a number.
   const bound = typeof start === "number" ? start : table.database.getNumber(findSample, start);
   // All rows after the highest key are late. If that key is dated in the future, they may be millions.
   if (column === "key") upTo = Math.min(upTo, table.database.getNumber(FIND_HIGHEST_KEY) ?? 0);

@@ -1,6 +1,6 @@
 /**
  * What an {@linkcode EventTable} has for each topic: its newest event, its retained one, and its counts. A generator
- * yields after each short step, so that its caller can pause.
+ * yields after each short step, so that its caller can pause. The invariants are listed in `log.ts`.
  *
  * @module
  */
@@ -87,7 +87,7 @@ function findNewestRetained(table: EventTable, topic: number, upTo: number): Row
   return row && correctSkew(table, row, findLast);
 }
 
-/** Returns the newest event of a topic, given its last one by date. That may have been dated in the future. */
+/** Returns the newest event of a topic, given its last one by date (invariant 8). */
 function correctSkew(
   table: EventTable,
   row: Row,
@@ -100,7 +100,7 @@ function correctSkew(
   return lastArrived.key > future ? lastArrived : findLast("beforeKey", future) ?? lastArrived;
 }
 
-/** Returns the events, among some, that are the newest of their topics, and hide another one that has not expired. */
+/** Returns the events, among some, that are the newest of their topics and hide an unexpired one (invariant 7). */
 export function* findHiding(table: EventTable, rows: readonly Row[]): Steps<Row[]> {
   const query = { upTo: MAX_SEQ, expiredBy: Date.now() };
   const last = yield* findEnds(table, new Set(rows.map(({ topicId }) => topicId)), "beforeKey", MAX_KEY, query);
