@@ -1,6 +1,7 @@
 /** The entries that a log returns when its table changes between two steps of a read. A page has two rows. */
 import assert from "node:assert/strict";
 import { DATABASE_ID_FORMAT } from "../../../lib/backends/store/database_id.ts";
+import { FILE_NAME_ID_FORMAT } from "../../../lib/backends/store/event_name.ts";
 import { type EventTable, ROWS_PER_PAGE, type TableHead } from "../../../lib/backends/store/event_table.ts";
 import {
   formatPosition,
@@ -168,6 +169,13 @@ Deno.test("a read continues from each of its positions", async () => {
       assert.equal(await reader.subscribe({ from: { after }, isResumable: true }), names.slice(at + 1).join(" "));
     }
   }
+});
+
+Deno.test("a position keeps its first date when it is from the directory that has moved here", async () => {
+  using reader = new Reader("a", "b", "c");
+  const selection = { upTo: 3, floor: { time: FILE_NAME_ID_FORMAT.toKeyPrefix(toTime(2)), seq: 0 } };
+  const after = formatPosition({ epoch: reader.table.head().epoch, seq: 0, selection });
+  assert.equal(await reader.subscribe({ from: { after }, isResumable: true }), "b2 c3");
 });
 
 // Removals during a read.
