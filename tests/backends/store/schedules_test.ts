@@ -88,7 +88,9 @@ async function addReminders(bus: RawBus): Promise<void> {
 async function countRows(action: () => Promise<unknown>): Promise<number[]> {
   const all = mock.method(Sqlite.prototype, "all");
   await action().finally(() => all.mock.restore());
-  return all.mock.calls.map(({ result }) => result?.length ?? 0);
+  // The scheduler may poll at any moment.
+  const calls = all.mock.calls.filter(({ arguments: [query] }) => !query.includes("WHERE id NOT IN"));
+  return calls.map(({ result }) => result?.length ?? 0);
 }
 
 Deno.test("a hub reads only the schedules of a page, and finds the same ones as a search", async () => {
