@@ -61,6 +61,12 @@ export class PacketClient implements Disposable {
     }
   }
 
+  /** Returns the first unread packet; `undefined` if the server has closed the connection. */
+  async nextOfAnyType(): Promise<mqtt.Packet | undefined> {
+    while (this.#received.length === 0 && await this.#read());
+    return this.#received.shift();
+  }
+
   /** Returns the payloads of the next few messages. */
   async texts(count: number): Promise<string[]> {
     const texts = [];

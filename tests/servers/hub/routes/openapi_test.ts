@@ -1,36 +1,10 @@
 /** The document at `/openapi.json`. Schemathesis checks the responses against it, in tests/integration/openapi. */
 import assert from "node:assert/strict";
 import { OPTION_NAMES } from "../../../../lib/core/work/fields.ts";
-import { Hono } from "../../../../lib/servers/http/hono.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
-
-interface Operation {
-  readonly operationId: string;
-  readonly parameters?: readonly { readonly name: string; readonly description?: string }[];
-  readonly security: readonly unknown[];
-}
-
-async function fetchOperations(url: string) {
-  const document: { paths: Record<string, Record<string, Operation>> } = await (await fetch(`${url}/openapi.json`))
-    .json();
-  return Object.entries(document.paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, operation]) => ({ ...operation, path, method: method.toUpperCase() }))
-  );
-}
-
-/** Records the routes that any Hono app gets, in the notation of OpenAPI. Middleware and fallbacks are not routes. */
-function recordRoutes(): { readonly routes: string[] } & Disposable {
-  const routes: string[] = [];
-  const prototype = Object.getPrototypeOf(new Hono().router);
-  const { add } = prototype;
-  prototype.add = function (method: string, path: string, handler: unknown) {
-    if (method !== "ALL" && path !== "/*") routes.push(`${method} ${path.replace(/:(\w+)(\{.*?\})?/g, "{$1}")}`);
-    add.call(this, method, path, handler);
-  };
-  return { routes, [Symbol.dispose]: () => prototype.add = add };
-}
+import { fetchOperations, recordRoutes } from "./operations.ts";
 
 for (const dashboard of [true, false]) {
   Deno.test(`the document has exactly the routes of a hub ${dashboard ? "with" : "without"} a dashboard`, async () => {
