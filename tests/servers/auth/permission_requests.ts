@@ -47,8 +47,20 @@ export function sendDuringLogin(scene: Scene, request: string): Promise<Reply> {
 }
 
 /** Changes the token after the login, and before the end of the body. */
-export async function sendWithSlowBody(scene: Scene, request: string): Promise<Reply> {
-  const bodyEnd = scene.token === undefined ? undefined : scene.waitForLogin().then(scene.interrupt);
+export function sendWithSlowBody(scene: Scene, request: string): Promise<Reply> {
+  return holdBody(scene, request, scene.interrupt);
+}
+
+/** Changes the token while the verifier checks it again at the end of the body. */
+export function sendDuringSecondCheck(scene: Scene, request: string): Promise<Reply> {
+  return holdBody(scene, request, async () => {
+    await scene.touchTokens();
+    scene.onLogin = scene.interrupt;
+  });
+}
+
+async function holdBody(scene: Scene, request: string, afterLogin: () => Promise<void>): Promise<Reply> {
+  const bodyEnd = scene.token === undefined ? undefined : scene.waitForLogin().then(afterLogin);
   const reply = await readReply(startRequest(scene, request, bodyEnd));
   await bodyEnd;
   return reply;

@@ -107,6 +107,8 @@ export class Scene extends AsyncDisposableStack {
   onLogin: (() => unknown) | undefined;
   /** Replaces the tokens, or rechecks Ann, in the two columns that do so. */
   interrupt = () => Promise.resolve();
+  /** Makes the server verify the token of a request again, and changes no permission. */
+  touchTokens = () => Promise.resolve();
   readonly #column: Column;
   readonly #section: Section;
   #earlierFacts = new Set<string>();
@@ -120,7 +122,7 @@ export class Scene extends AsyncDisposableStack {
     this.token = column === "no token" ? undefined : column === "other user" ? "bob" : "ann";
     this.values = { topic, filter: topic, group: GROUP, key: SCHEDULE_KEY, sequence: "s1" };
     const path = (has.includes("store") || has.includes("event")) && `${this.use(temporaryDirectory()).path}/bus.db`;
-    this.bus = this.use(path ? new SqliteBus(path) : new MemoryBus());
+    this.bus = this.use(path ? new SqliteBus(path, { sync: false }) : new MemoryBus());
   }
 
   /** Fills the bus, and serves it. */
@@ -142,13 +144,14 @@ export class Scene extends AsyncDisposableStack {
     };
     const server = this.use(await serve(this.bus, { port: 0, tokens: { authenticate }, log() {} }));
     this.url = server.url;
+    this.touchTokens = () => server.changeTokens({ authenticate });
     this.interrupt = async () => {
       if (this.#column === "revoked") {
         users.delete("ann");
         await server.recheck("ann");
       } else if (this.#column === "narrowed") {
         users.set("ann", bob);
-        await server.changeTokens({ authenticate });
+        await this.touchTokens();
       }
     };
   }
@@ -222,6 +225,7 @@ export class Scene extends AsyncDisposableStack {
     return {
       [group.paused ? "paused" : "resumed"]: true,
       unfiltered: !group.filters.includes("mail.*"),
+      widened: group.filters.includes("news"),
       [job?.state ?? "dropped"]: true,
       logged: job?.attempts.some(({ output }) => output !== "") ?? false,
       leased: Date.parse(worker?.lease?.expires ?? "") > Date.now() + 3_600_000,

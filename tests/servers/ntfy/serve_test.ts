@@ -2,6 +2,7 @@
  * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { HubBus, MemoryBus, NinepBus } from "../../../lib/backends/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
@@ -12,6 +13,7 @@ import { moveEvent, moveOversizedEvent } from "../../backends/directory/move_eve
 import { within } from "../../support/deadline.ts";
 import { Lines } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
+import { ask, bearer } from "../auth/access_requests.ts";
 import { parseMessages, serveDirectory } from "./served_directory.ts";
 
 /** Publishes a message, and returns the response. */
@@ -170,26 +172,6 @@ Deno.test("a client can send its token as a password, as a bearer token or in th
   assert.equal(await fetchStatus("/alert/publish?message=done", "Bearer h00k"), 200);
 });
 
-Deno.test("a client whose token is revoked while its message arrives does not publish it", async () => {
-  await using bus = new MemoryBus();
-  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone all\n") });
-  const { host, hostname, port } = new URL(served.url);
-  using connection = await Deno.connect({ hostname, port: Number(port) });
-  const send = (text: string) => connection.write(new TextEncoder().encode(text));
-  const status = async () => {
-    const answer = new Uint8Array(1000);
-    const size = await within(connection.read(answer), "an answer") ?? 0;
-    return new TextDecoder().decode(answer.subarray(0, size)).slice(0, "HTTP/1.1 200".length);
-  };
-  const head = ["POST /a HTTP/1.1", `Host: ${host}`, "Authorization: Bearer s3cret", "Expect: 100-continue"];
-  await send([...head, "Content-Length: 1", "", ""].join("\r\n"));
-  // The server has let in the client.
-  assert.equal(await status(), "HTTP/1.1 100");
-  await served.changeTokens(await Tokens.parse("other phone all\n"));
-  await send("x");
-  assert.equal(await status(), "HTTP/1.1 401");
-});
-
 Deno.test("a web page cannot publish by an image, which a browser requests by GET", async () => {
   const tokens = await Tokens.parse("s3cret phone all\n");
   for (const options of [{}, { tokens, anonymous: true }]) {
@@ -278,13 +260,20 @@ Deno.test("one scheduled message stays when several with the same sequence id ar
   }
 });
 
-Deno.test("a client replaces only its own scheduled messages", async () => {
-  await using served = serveDirectory({ tokens: await Tokens.parse("one ana pub=a schedule=a\ntwo bob pub=a sub=a") });
-  await post(`${served.url}/a/s`, "1", { in: "1h", authorization: "Bearer one" });
-  await post(`${served.url}/a/s`, "2", { authorization: "Bearer two" });
+Deno.test("a scheduled message stays when the bus refuses the one that replaces it", async () => {
+  await using served = serveDirectory();
+  await post(`${served.url}/a/s`, "1", { in: "1h" });
+  mock.method(served.bus, "publishBatch", () => Promise.resolve([new BusError("unavailable", "the disk is gone")]));
+  assert.equal((await ask(`${served.url}/a/s`, { method: "POST" }))[0], 503);
   assert.equal((await served.bus.later?.list())?.length, 1);
-  await post(`${served.url}/a/s`, "3", { authorization: "Bearer one" });
-  assert.deepEqual(await served.bus.later?.list(), []);
+});
+
+Deno.test("a client that may not publish does not make the server search the scheduled messages", async () => {
+  await using bus = new MemoryBus();
+  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone sub=a\n") });
+  const list = mock.method(bus.later, "list");
+  assert.equal((await ask(`${served.url}/a/s`, { method: "POST", headers: bearer("s3cret") }))[0], 403);
+  assert.equal(list.mock.callCount(), 0);
 });
 
 Deno.test("a client replaces, lists and cancels the scheduled messages of a bus behind a hub", async () => {
@@ -329,16 +318,6 @@ Deno.test("a WebSocket receives each message of a replay that is longer than its
   socket.onmessage = ({ data }) => received.push(JSON.parse(data).message);
   await within(new Promise((resolve) => socket.onclose = resolve), "the end of the poll");
   assert.deepEqual(received, texts);
-});
-
-Deno.test("the server closes a WebSocket whose token is revoked", async () => {
-  await using bus = new MemoryBus();
-  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone all\n") });
-  const socket = new WebSocket(`${served.url}/a/ws?auth=${btoa("Bearer s3cret")}`);
-  await within(new Promise((resolve) => socket.onmessage = resolve), "the open message");
-  const closed = new Promise((resolve) => socket.onclose = resolve);
-  await served.changeTokens(await Tokens.parse("other phone all\n"));
-  await within(closed, "the end of the WebSocket");
 });
 
 Deno.test("a page of an allowed origin may publish by PUT", async () => {

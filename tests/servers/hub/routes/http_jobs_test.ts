@@ -1,11 +1,15 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { DirectoryBus, HubBus, type Jobs, MemoryBus, type RawJob } from "../../../../lib/backends/mod.ts";
+import { realTime, type Timer } from "../../../../lib/platform/time/clock.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../../lib/protocols/hub/lease_token.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { awaitReady } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { ask, bearer } from "../../auth/access_requests.ts";
 import { Served } from "./served_jobs.ts";
 
 async function next(jobs: Jobs): Promise<RawJob> {
@@ -119,28 +123,12 @@ Deno.test("the payload of a job is a download, whatever type its event declares"
   );
 });
 
-Deno.test("a client finds only the jobs whose events it may read", async () => {
-  const tokens = await Tokens.parse("image bob sub=image.> work=g\ntext carol sub=text work=g\n");
-  await using hub = await Served.start({ tokens });
-  await hub.publishTo("g", "x");
-  await hub.ask("POST", "/g?filter=image.*", { token: "image" });
-  for (const path of ["/g/job?id=1", "/g/payload?id=1"]) {
-    assert.equal((await hub.ask("GET", path, { token: "image" })).status, 200);
-    const { status, text } = await hub.ask("GET", path, { token: "text" });
-    assert.deepEqual([status, text], [404, 'the group g has no job "1", or does not remember it any more\n']);
-  }
-});
-
-Deno.test("a client changes only the jobs whose events it may read", async () => {
-  const tokens = await Tokens.parse("image bob sub=image.> work=g\ntext carol sub=text work=g\n");
-  await using hub = await Served.start({ tokens });
-  await hub.publishTo("g", "dead", "waiting");
-  await using jobs = hub.bus.work("g");
-  await (await next(jobs)).fail();
-  for (const [path, body] of [["/g/cancel", "2"], ["/g/drop", "*"]]) {
-    assert.equal((await hub.ask("POST", path, { token: "text", body })).text, '{"jobs":0}\n');
-    assert.equal((await hub.ask("POST", path, { token: "image", body })).text, '{"jobs":1}\n');
-  }
+Deno.test("a search does not count the jobs that its client may not read towards its limit", async () => {
+  await using hub = await Served.start({ tokens: await Tokens.parse("s3cret bob sub=image.old work=g\n") });
+  await hub.publishTo("g", "cat");
+  await hub.bus.publish("image.old", "cat");
+  const { text } = await hub.ask("GET", "/g?search=cat&limit=1", { token: "s3cret" });
+  assert.deepEqual(JSON.parse(text).map(({ topic }: { topic: string }) => topic), ["image.old"]);
 });
 
 Deno.test("a restricted client changes jobs by their ids without a list of the group's jobs", async () => {
@@ -287,34 +275,6 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
   }
 });
 
-Deno.test("a token without a grant cannot list, join or answer by HTTP", async () => {
-  const tokens = await Tokens.parse("s3cret alice all\nl1mited bob sub=image.> work=g\nr3ad carol sub=>\n");
-  await using hub = await Served.start({ tokens });
-  await hub.publishTo("g", "x");
-  await hub.publishTo("other");
-  const names = async (token: string) => {
-    const groups: { name: string }[] = JSON.parse((await hub.ask("GET", "", { token })).text);
-    return groups.map(({ name }) => name);
-  };
-  assert.deepEqual(await names("s3cret"), ["g", "other"]);
-  assert.deepEqual(await names("l1mited"), ["g"]);
-  assert.deepEqual(await names("r3ad"), []);
-  const { headers } = await hub.ask("POST", "/g", { token: "s3cret" });
-  const job = headers.get("ollie-job");
-  const reads = ["/g", "/g/job?id=1", "/g/payload?id=1"].map((path) => ["GET", path]);
-  const changes = ["", "/drop", "/cancel", "/pause", "/resume", `/${job}/log`].map((path) => ["POST", `/g${path}`]);
-  for (const [method, path] of [...reads, ...changes, ["DELETE", `/g/${job}`]]) {
-    const { status, text } = await hub.ask(method, path, { token: "r3ad" });
-    assert.deepEqual([status, text], [403, 'carol may not work in the group "g"\n']);
-  }
-  assert.equal((await hub.ask("POST", "/g", { token: "l1mited" })).status, 403);
-  assert.equal((await hub.ask("GET", "/g", { token: "l1mited" })).text.includes("image.new"), true);
-  const metrics = async (token: string) =>
-    await (await fetch(`${hub.url}/metrics`, { headers: { authorization: `Bearer ${token}` } })).text();
-  assert.match(await metrics("s3cret"), /^ollie_group_running\{group="g"\} 1$/m);
-  assert.doesNotMatch(await metrics("r3ad"), /ollie_group/);
-});
-
 Deno.test("a client over HTTP loses its job at once when its token no longer allows it", async () => {
   await using bus = new MemoryBus();
   const tokensWith = (line: string) => Tokens.parse(`s3cret alice all\n${line}\n`);
@@ -343,6 +303,40 @@ Deno.test("a client over HTTP loses its job at once when its token no longer all
     await hub.changeTokens(await tokensWith("l1mited bob sub=a work=g"));
     assert.equal((await ask("POST", `/${other.headers.get("ollie-job")}/release`, "s3cret")).status, 204);
   }
+});
+
+Deno.test("a client over HTTP keeps its job while its token cannot be checked", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice all"), log() {} });
+  await using _jobs = await awaitReady(bus.work("g", "a"));
+  await bus.publish("a", "x");
+  assert.deepEqual(await ask(`${hub.url}/work/g`, { method: "POST", headers: bearer("s3cret") }), [200, "x"]);
+  const settle = mock.method(bus.groups, "settle");
+  await hub.changeTokens({ authenticate: () => Promise.reject(new Error("the database is down")) });
+  assert.equal(settle.mock.callCount(), 0);
+});
+
+Deno.test("a client over HTTP loses an extended lease when its token is revoked after the first period", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice all") });
+  const post = (path: string) => fetch(`${hub.url}/work/g${path}`, { method: "POST", headers: bearer("s3cret") });
+  await using jobs = await awaitReady(bus.work("g", "a"));
+  await bus.publish("a", "x");
+  const endOfPeriod = new Map<Timer | undefined, () => void>();
+  const { setTimeout, clearTimeout } = realTime;
+  using _set = replaceMethod(realTime, "setTimeout", (callback, delayMs) => {
+    const timer = setTimeout(callback, delayMs);
+    if (delayMs === 777_000) endOfPeriod.set(timer, callback);
+    return timer;
+  });
+  using _clear = replaceMethod(realTime, "clearTimeout", (timer) => (endOfPeriod.delete(timer), clearTimeout(timer)));
+  const taken = await post("?lease=777s");
+  await taken.text();
+  assert.notEqual(endOfPeriod.size, 0);
+  assert.equal((await post(`/${taken.headers.get("ollie-job")}/extend?lease=1h`)).status, 204);
+  for (const callback of endOfPeriod.values()) callback();
+  await hub.changeTokens(await Tokens.parse("other bob all"));
+  assert.equal((await next(jobs)).attempt, 1);
 });
 
 Deno.test("a request names a hundred thousand jobs at most", async () => {

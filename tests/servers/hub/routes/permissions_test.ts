@@ -8,6 +8,7 @@ import {
   sendDuringCall,
   sendDuringLogin,
   sendDuringRead,
+  sendDuringSecondCheck,
   sendWithSlowBody,
 } from "../../auth/permission_requests.ts";
 import { listFullRows, ONLY_GROUP, ONLY_TOPICS, type Section, testTable } from "../../auth/permission_table.ts";
@@ -15,6 +16,7 @@ import { LocalHub } from "../local_hub.ts";
 import { fetchOperations } from "./operations.ts";
 
 const ALL_TOPICS = { filters: { subscribe: [">"] } };
+const ANNOUNCEMENT = { topic: "ollie.job.g.done", ann: ALL_TOPICS, bob: { subscribe: ["ollie.job.g.done"] } };
 
 // request | no token | other user | revoked | narrowed | right token
 const SECTIONS: Section[] = [{
@@ -65,6 +67,25 @@ const SECTIONS: Section[] = [{
     POST /pub ce-type:{topic}                                                 | 401 | 403 | 401 | 403 | 200 published
     POST /pub content-type:application/jsonl < {"topic":"news","payload":"x"} | 401 | 403 | 401 | 403 | 200 published`,
 }, {
+  name: "once more after its check at the end of the body",
+  send: sendDuringSecondCheck,
+  bob: ONLY_GROUP,
+  has: ["lease"],
+  rows: `
+    POST /pub/{topic}             | - | - | 401 | 403 | -
+    POST /work/{group}/{job}/done | - | - | 401 | 404 | -`,
+}, {
+  // A refused client must not make the hub read a body or the bus. This bus keeps no events.
+  name: "before it finds another fault",
+  send: sendDuringLogin,
+  has: ["lease"],
+  rows: `
+    POST /pub/{topic} content-encoding:br < x            | - | 403 | - | - | 415
+    POST /work/{group}/drop content-encoding:br < x      | - | 403 | - | - | 415
+    POST /work/{group}/{job}/log content-encoding:br < x | - | 403 | - | - | 415
+    POST /work/{group}?format=cloudevents&payload=base64 | - | 403 | - | - | 400
+    GET /last/{topic}                                    | - | 403 | - | - | 501`,
+}, {
   name: "while the request waits for an event",
   send: sendAndWait,
   rows: `
@@ -101,6 +122,17 @@ const SECTIONS: Section[] = [{
     GET /history/>                 | - | 200 | - | - | 200 shows
     GET /last/{topic}              | - | 403 | - | - | 200 shows
     GET /later/event?id={schedule} | - | 404 | - | - | 200 shows`,
+}, {
+  // An announcement shows the event of its job. Only a client that may read all topics gets one that names none.
+  name: "for a stored announcement that its filter matches",
+  send: sendDuringLogin,
+  ...ANNOUNCEMENT,
+  has: ["event"],
+  rows: `
+    GET /sub/{filter}?replay=all&wait=0 | - | 200 | - | - | 200 shows
+    GET /history/{filter}               | - | 200 | - | - | 200 shows
+    GET /last/{topic}                   | - | 404 | - | - | 200 shows
+    GET /last/{topic} prefer:wait=1     | - | 404 | - | - | -`,
 }, {
   name: "for the payload of a private schedule",
   send: sendDuringLogin,
@@ -155,7 +187,7 @@ const SECTIONS: Section[] = [{
     GET /work/{group}/workers                      | - | 200 | - | - | -
     GET /work/{group}/job?id={id}                  | - | 404 | - | - | -
     GET /work/{group}/payload?id={id}              | - | 404 | - | - | -
-    POST /work/{group}?filter=mail.*               | - | 403 | - | - | -
+    POST /work/{group}?filter={topic}              | - | 403 | - | - | -
     POST /work/{group}/remove-filter?filter=mail.* | - | 403 | - | - | -
     POST /work/{group}/{job}/done                  | - | 404 | - | - | -`,
 }, {

@@ -177,6 +177,13 @@ Deno.test("a signature covers the bytes that were sent", async () => {
   assert((await hub.stored()).includes("text"));
 });
 
+Deno.test("a signed webhook cannot recur, also without a delivery id", async () => {
+  await using hub = await served();
+  const { "x-github-delivery": _, ...signature } = signedByGitHub("1", "a");
+  const { status, text } = await hub.post(`${GITHUB}&cron=0 0 1 1 *`, signature);
+  assert.deepEqual([status, text.split(":")[0]], [400, "cannot publish a webhook on a schedule"]);
+});
+
 Deno.test("a token with a secret cannot publish without a signature in another way", async () => {
   await using hub = await served();
   const login = bearer("github-t0ken");

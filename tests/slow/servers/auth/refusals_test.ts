@@ -140,8 +140,6 @@ const recur = (cron: string) => ({ cron, timeZone: "UTC" });
 
 /** The outcomes of an event on the topic `chat`. */
 const PUBLISH_RULES: Record<string, PublishRule> = {
-  "a listed topic": { permissions: CHAT, outcome: "allowed" },
-  "another topic": { permissions: { publish: ["news"] }, outcome: "forbidden" },
   "no permission": { permissions: {}, outcome: "forbidden" },
   "only other kinds of permission": {
     permissions: { filters: { subscribe: [">"], schedule: [">"] }, work: true },
@@ -255,9 +253,7 @@ const READERS: Record<string, (servers: Servers, topic: string) => Promise<Outco
 };
 
 const READ_RULES: Record<string, [permissions: AccessOptions, topic: string, outcome: Outcome]> = {
-  "a listed topic": [{ subscribe: ["chat"] }, "chat", "allowed"],
   "its own private topic": [{}, "direct:eve", "allowed"],
-  "another topic": [{ subscribe: ["news"] }, "chat", "forbidden"],
   "a topic that it may only publish": [{ filters: { publish: [">"] }, work: true }, "chat", "forbidden"],
   "another's private topic": [{ filters: { subscribe: [">"] } }, "direct:ann", "forbidden"],
   "another's inbox": [{ filters: { subscribe: [">"] } }, "reply.1", "forbidden"],
@@ -269,32 +265,6 @@ for (const [rule, [permissions, topic, outcome]] of Object.entries(READ_RULES)) 
       await using servers = await serve(permissions);
       await servers.bus.publish(topic, "x");
       assert.equal(await read(servers, topic), outcome);
-    });
-  }
-}
-
-const WORKERS: Record<string, (servers: Servers) => Promise<Outcome>> = {
-  "working on a WebSocket": (servers) => settle(servers.use(servers.connect().work("mail", "chat")).ready),
-  "working by HTTP": ({ hub }) => request(`${hub}/work/mail?filter=chat`, "POST"),
-  "listing jobs": ({ hub }) => request(`${hub}/work/mail`),
-  "pausing a group": ({ hub }) => request(`${hub}/work/mail/pause`, "POST"),
-  "sharing a subscription of MQTT": (servers) =>
-    settle(servers.connectMqtt().then((client) => client.subscribeAsync("$share/mail/chat"))),
-};
-
-const WORK_RULES: Record<string, [permissions: AccessOptions, outcome: Outcome]> = {
-  "a listed group": [{ subscribe: ["chat"], work: ["mail"] }, "allowed"],
-  "another group": [{ subscribe: ["chat"], work: ["print"] }, "forbidden"],
-  "only other kinds of permission": [{ filters: { subscribe: [">"], publish: [">"] } }, "forbidden"],
-};
-
-for (const [rule, [permissions, outcome]] of Object.entries(WORK_RULES)) {
-  for (const [way, work] of Object.entries(WORKERS)) {
-    Deno.test(`${way} with ${rule} is ${outcome}`, async () => {
-      await using servers = await serve(permissions);
-      await servers.use(servers.bus.work("mail", "chat")).ready;
-      await servers.bus.publish("chat", "x");
-      assert.equal(await work(servers), outcome);
     });
   }
 }

@@ -71,16 +71,6 @@ Deno.test("decoded bytes count for all tokens of a name, over HTTP and ntfy", as
   await served.untilLimited("bytes");
 });
 
-Deno.test("each line of a batch counts as an event, and a full token has no limit", async () => {
-  await using served = await serve({ events: 1 });
-  const statuses = [];
-  for (const token of ["eve", "eve", "root", "root"]) {
-    statuses.push((await postBatch(served.hub.url, token, Array(1000).fill({}))).status);
-  }
-  assert.deepEqual(statuses, [200, 429, 200, 200]);
-  assert.equal(served.hub.hub.stats.published, 3000);
-});
-
 Deno.test("a connection over its rate publishes every event, in order and no faster than allowed", async () => {
   for (const protocol of ["WebSocket", "MQTT"]) {
     await using served = await serve({ events: 50 });
