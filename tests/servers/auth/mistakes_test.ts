@@ -1,12 +1,13 @@
 /** Only an explicit value grants access: each mistaken value, in each call that takes access, tokens or TLS. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
-import { Access, createHubHandler, Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Access, createHubHandler, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { formatPermissions, Spoke } from "../../../lib/spoke/mod.ts";
+import { formatPermissions } from "../../../lib/spoke/mod.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { publishAfter } from "../hub/publish_after.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 
@@ -35,17 +36,6 @@ const MISTAKES: Record<string, unknown> = {
 
 /** Makes a call with a mistaken value, which a program in JavaScript can pass anywhere. It must throw. */
 type Attempt = (value: never, bus: MemoryBus) => unknown;
-
-/** Adds a client to a hub, and throws unless that client can then publish. */
-async function publishAfter(bus: MemoryBus, add: (hub: Hub, port: MessagePort) => unknown): Promise<void> {
-  await using cleanup = new AsyncDisposableStack();
-  const hub = cleanup.adopt(new Hub(bus, { log }), (hub) => hub.close());
-  const { port1, port2 } = new MessageChannel();
-  cleanup.defer(() => port1.close());
-  const spoke = cleanup.use(new Spoke(port2));
-  await add(hub, port1);
-  await Promise.race([spoke.publish("secret", 1), spoke.subscribe("secret").ready]);
-}
 
 async function publishOverHttp(url: string): Promise<void> {
   const response = await fetch(url, { method: "POST", headers: { authorization: "Bearer s3cret" } });
@@ -144,15 +134,7 @@ for (const [call, attempt] of Object.entries(ATTEMPTS)) {
   });
 }
 
-Deno.test("addConnection admits a client without options, and refuses options that are undefined or not awaited", async () => {
-  await using bus = new MemoryBus();
-  await publishAfter(bus, (hub, port) => hub.addConnection(port));
-  const options = Object(Promise.resolve({ access: Access.full() }));
-  await assert.rejects(publishAfter(bus, (hub, port) => hub.addConnection(port, options)), /a promise; await it/);
-  await assert.rejects(
-    publishAfter(bus, (hub, port) => assert.throws(() => hub.addConnection(port, undefined), /write { access }/)),
-    /login cannot be checked/,
-  );
+Deno.test("Access.full refuses options that are undefined", () => {
   assert.throws(() => Access.full(undefined), { code: "invalid" });
 });
 
@@ -175,13 +157,4 @@ Deno.test("a full token needs the word all, and no other permission", async () =
   const { code, stdout, stderr } = await callOllie(["token", "add", `${directory.path}/t`, "ann", "--expires", "1d"]);
   assert.deepEqual([code, stdout, [...Deno.readDirSync(directory.path)]], [2, "", []]);
   assert.match(stderr, /--all for a full token/);
-});
-
-Deno.test("addConnection refuses options without access", async () => {
-  await using bus = new MemoryBus();
-  for (const options of [{}, { renewToken: () => Promise.resolve(undefined) }, { address: "192.0.2.7" }]) {
-    const add = (hub: Hub, port: MessagePort) =>
-      assert.throws(() => hub.addConnection(port, Object(options)), /the option access is missing/);
-    await assert.rejects(publishAfter(bus, add), /login cannot be checked/);
-  }
 });

@@ -1,6 +1,5 @@
 /** The rules for a token that the table of permissions has no column for: limits, links and counts of topics. */
 import assert from "node:assert/strict";
-import { mock } from "node:test";
 import { MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { MANY_TOPICS } from "../../../../lib/servers/hub/api/hub.ts";
 import { ClientLimiter, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
@@ -63,7 +62,8 @@ Deno.test("a hub closes a WebSocket whose token loses a subscription", async () 
 
 Deno.test("a hub drops the throttled events of a client that has left when its token is revoked", async () => {
   await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, tokens, limiter: new ClientLimiter({ bytes: 1 }), log() {} });
+  const limiter = new ClientLimiter({ bytes: 1, connections: 1 });
+  await using hub = await serveHub(bus, { port: 0, tokens, limiter, log() {} });
   for (const token of ["eve", "ann"]) {
     using socket = await connect(hub, token);
     // At one byte a second, the first event takes longer than any test.
@@ -71,6 +71,8 @@ Deno.test("a hub drops the throttled events of a client that has left when its t
     await socket.settled();
   }
   await until("no connection", () => hub.hub.stats.connections === 0);
+  // Until then, its queue counts as a connection.
+  await assert.rejects(connect(hub, "eve"), /429/);
   await using events = await awaitReady(bus.subscribe("chat"));
   await hub.changeTokens(await Tokens.parse(ANN));
   await hub.close();
@@ -84,7 +86,7 @@ Deno.test("a hub does not count the private topics of others when it reports man
   await using hub = await serveHub(bus, { port: 0, tokens });
   for (const [prefix, isCounted] of [["chat.", true], ["direct:", false]] as const) {
     const topics = Array.from({ length: MANY_TOPICS + 1 }, (_, index) => `${prefix}${index}`);
-    mock.method(bus.catalog, "listTopics", () => ReadableStream.from([topics]));
+    bus.catalog.listTopics = () => ReadableStream.from([topics]);
     const [, text] = await ask(`${hub.url}/access?include=topics`, { headers: bearer("ann") });
     assert.equal(JSON.parse(text).hasManyTopics, isCounted);
   }
