@@ -1,9 +1,12 @@
 /** The calls with which a program gives permissions to the clients of a hub, and takes them away. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { UnreadableEventError } from "../../../lib/core/event/errors.ts";
 import { Access, createHubHandler, type Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { bearer } from "../auth/access_requests.ts";
 import { publishAfter } from "./publish_after.ts";
+import { RawWebSocket } from "./raw_websocket.ts";
 
 Deno.test("addConnection admits a client without options, and refuses options that are undefined or not awaited", async () => {
   await using bus = new MemoryBus();
@@ -38,6 +41,19 @@ Deno.test("changeAccess refuses a client for good if its new permissions have ex
   const expire = (hub: Hub, port: MessagePort) =>
     hub.changeAccess(hub.addConnection(port).socket, Access.full({ expires: 1 }));
   await assert.rejects(publishAfter(bus, expire), /the token is not valid any more/);
+});
+
+Deno.test("a hub does not report an unreadable event to a client that may not subscribe to its topic", async () => {
+  await using bus = new MemoryBus();
+  const subscribe = mock.method(bus, "subscribe");
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret eve sub=chat"), log() {} });
+  using socket = await RawWebSocket.connect(Number(new URL(hub.url).port), { headers: bearer("s3cret") });
+  await socket.subscribe("chat");
+  const event = { ...await bus.publish("news", ""), topic: "news" };
+  const { onUnreadable = assert.fail } = subscribe.mock.calls[0].arguments[1] ?? {};
+  onUnreadable(new UnreadableEventError("cannot read it", { event }));
+  await bus.publish("chat", "1");
+  assert.equal((await socket.hear()).type, "chat");
 });
 
 for (const method of ["changeTokens", "recheck"]) {
