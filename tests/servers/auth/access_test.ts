@@ -189,9 +189,15 @@ Deno.test("a name with dots or colons shares its private topic with no other nam
 
 Deno.test("an Access refuses an option that is unknown or has the wrong type", () => {
   const mistakes: object[] = [{ work: "mail-eu" }, { link: "false" }, { name: 17 }, { expires: null }, { expiry: 1 }];
-  for (const options of mistakes) {
+  for (const options of [...mistakes, { secrets: ["s3cret", "undefined"] }]) {
     assert.throws(() => new Access(options), { code: "invalid", message: new RegExp(Object.keys(options)[0]) });
   }
+});
+
+Deno.test("a client reads its direct events under its name as a topic writes it", () => {
+  const ann = new Access({ name: "Ann Lee" });
+  assert(ann.maySubscribe("direct:Ann%20Lee") && ann.mayRead("direct:Ann%20Lee"));
+  assert(!new Access({ name: "Ann%20Lee" }).mayRead("direct:Ann%20Lee"));
 });
 
 Deno.test("a right for one segment does not cover an id, which may have dots", () => {

@@ -1,5 +1,6 @@
 /** The signatures of webhooks, with the examples that GitHub and Standard Webhooks publish. */
 import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
 import { readDeliveryId, verifyWebhook } from "../../../lib/servers/auth/webhook_signature.ts";
 
 const GITHUB_SECRET = "It's a Secret to Everybody";
@@ -28,6 +29,8 @@ async function verifyStandard({
   now = SECONDS,
 }) {
   const headers = new Headers({
+    // No signature covers this id.
+    "webhook-id": "forged",
     [`${prefix}-id`]: id,
     [`${prefix}-timestamp`]: `${timestamp}`,
     [`${prefix}-signature`]: signature,
@@ -71,4 +74,11 @@ Deno.test("a timestamp may differ from the clock by five minutes", async () => {
       message: /its webhook-timestamp is not within 300 seconds of the hub's time; /,
     });
   }
+});
+
+Deno.test("a timestamp that is not a whole number is refused, even if it is signed", async () => {
+  const timestamp = SECONDS + 0.5;
+  const hmac = createHmac("sha256", Uint8Array.fromBase64(SECRET.slice("whsec_".length)));
+  const signature = `v1,${hmac.update(`${ID}.${timestamp}.{}`).digest("base64")}`;
+  await assert.rejects(verifyStandard({ timestamp, signature, body: "{}" }), /its webhook-timestamp is not/);
 });

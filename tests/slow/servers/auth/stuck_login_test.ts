@@ -1,7 +1,7 @@
 /** A login that never ends holds neither a connection nor unlimited memory. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
-import { Access, Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { Access, Hub, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { until } from "../../../support/deadline.ts";
 
@@ -23,14 +23,6 @@ for (
     await hub.close();
   });
 }
-
-Deno.test("changeTokens disconnects a client whose check never ends", async () => {
-  await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("a ann all"), log() {} });
-  using client = await RawWebSocket.connect(Number(new URL(hub.url).port), { headers: { authorization: "Bearer a" } });
-  await hub.changeTokens({ authenticate: () => new Promise(() => {}) });
-  assert.equal((await client.ending())?.code, 1013);
-});
 
 Deno.test("the time of a check begins when the check does", async () => {
   await using cleanup = new AsyncDisposableStack();

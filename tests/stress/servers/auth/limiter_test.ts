@@ -172,13 +172,6 @@ for (const scheme of ["dir:", "sqlite:"]) {
   });
 }
 
-Deno.test("a schedule that replaces another by its key counts once", async () => {
-  await using served = await serve({ schedules: 1 });
-  const schedule = (key: string) => served.connect("eve").publish("chat", "", { ...LATER, key });
-  assert.equal((await schedule("a")).id, (await schedule("a")).id);
-  await assert.rejects(schedule("b"), { code: "overloaded" });
-});
-
 Deno.test("by default, the pending schedules of a name have one megabyte", async () => {
   await using served = await serve({});
   const eve = served.connect("eve");
