@@ -1,5 +1,6 @@
 /** The tokens and requests of the tests of access to a hub. */
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
+import { RawWebSocket } from "../hub/raw_websocket.ts";
 
 export const TOKENS = `# who may do what
 
@@ -27,4 +28,14 @@ export async function fetchStatus(
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
   await writeAll(connection, new TextEncoder().encode(`${request} HTTP/1.1\r\n${lines.join("")}\r\n`));
   return Number((await new BytesReader(connection).takeUntil("\r\n"))?.split(" ")[1]);
+}
+
+/** Returns the status of the answer to a handshake: 101, or another one. */
+export async function handshakeStatus(port: number, headers: Record<string, string>): Promise<number> {
+  try {
+    using _ = await RawWebSocket.connect(port, { headers });
+    return 101;
+  } catch (error) {
+    return Number(/^HTTP\/1\.1 (\d+)/.exec((error as Error).message)?.[1]);
+  }
 }

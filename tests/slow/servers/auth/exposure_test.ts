@@ -1,6 +1,6 @@
 /** A server does not serve other machines by accident: through a proxy, or over 9P. */
 import assert from "node:assert/strict";
-import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { createHubHandler, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
@@ -18,20 +18,6 @@ async function post(url: string, headers: Record<string, string>): Promise<strin
 async function upgrade(url: string, protocols: string[]): Promise<void> {
   using _ = await RawWebSocket.connect(Number(new URL(url).port), { headers, protocols });
 }
-
-Deno.test("a hub on loopback refuses a proxy unless it trusts one, even with a valid token", async () => {
-  await using bus = new MemoryBus();
-  for (const tokens of [undefined, await Tokens.parse("s3cret ann all")]) {
-    await using hub = await serveHub(bus, { port: 0, ...tokens && { tokens } });
-    for (const name of ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"]) {
-      assert.match(
-        await post(`${hub.url}/pub/a`, { [name]: "", authorization: "Bearer s3cret" }),
-        /^403 .*--trust-proxy/,
-      );
-    }
-    await assert.rejects(upgrade(hub.url, ["ollie.token.s3cret"]), /403/);
-  }
-});
 
 Deno.test("a hub that expects strangers serves a proxy", async () => {
   await using bus = new MemoryBus();

@@ -4,6 +4,7 @@ import { useTransport } from "../../../servers/hub/transport.ts";
 useTransport("ws");
 
 await import("../../../servers/auth/access_test.ts");
+await import("../../../servers/auth/origin_policy_test.ts");
 await import("../../../servers/auth/login_test.ts");
 await import("../../../slow/cli/commands/reuse_port_test.ts");
 await import("../../../servers/hub/delivery/delivery_test.ts");

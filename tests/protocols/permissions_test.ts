@@ -17,6 +17,27 @@ Deno.test("formatPermissions writes each kind of permission", () => {
   );
   assert.deepEqual(formatPermissions({ work: true }), ["work=*"]);
   assert.deepEqual(formatPermissions({ publish: ["a"], priority: 5 }), ["pub=a", "priority=5"]);
+  assert.deepEqual(formatPermissions({ link: false }), []);
+});
+
+Deno.test("formatPermissions refuses a permission of the wrong type or range", () => {
+  const mistakes: object[] = [
+    { publish: "chat" },
+    { publish: ["chat", 7] },
+    { filters: { publish: "chat" } },
+    { filters: { read: ["chat"] } },
+    { priority: 101 },
+    { work: "mail" },
+    { work: ["*"] },
+    { link: "false" },
+  ];
+  for (const permissions of mistakes) {
+    assert.throws(
+      () => formatPermissions(permissions),
+      { code: "invalid", message: /option/ },
+      JSON.stringify(permissions),
+    );
+  }
 });
 
 Deno.test("formatPermissions and Access refuse a name that would allow more than itself", () => {
@@ -28,6 +49,7 @@ Deno.test("formatPermissions and Access refuse a name that would allow more than
     assert.throws(() => formatPermissions({ work: [name] }), { name: "BusError" }, name);
     assert.throws(() => new Access({ work: [name] }), { name: "BusError" }, name);
   }
+  assert.throws(() => formatPermissions({ subscribe: ["chat:*"] }), /list it under filters/);
   assert.throws(() => formatPermissions({ subscribe: ["a,b"] }), /comma/);
   assert.throws(() => formatPermissions({ subscribe: [{ type: "chat", id: Object(7) }] }), /its id is not a string/);
   for (const type of ["chat.*.x", "my chat", "__chat"]) {
