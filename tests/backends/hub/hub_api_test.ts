@@ -1,7 +1,7 @@
-/** A hub's client changes all dead jobs in batches, with the same result as on the hub's store. */
+/** A hub's client changes dead jobs and lists schedules, with the same result as on the hub's store. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { DirectoryBus, HubBus, MemoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { awaitReady, takeJob } from "../../support/reading.ts";
@@ -67,4 +67,14 @@ Deno.test("a retry of all dead jobs includes those whose ids do not fit in a lin
   await using hub = await serveHub(bus, { port: 0 });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   assert.equal(await client.groups.retry("g"), 3);
+});
+
+Deno.test("a client lists only the schedules of the author that it names", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  await using client = new HubBus(hub.url);
+  for (const name of ["ann", "bob"]) {
+    await bus.publish(name, "", { due: "2999-01-01", headers: { "published-by": name } });
+  }
+  assert.deepEqual((await client.later.list({ author: "ann" })).map(({ topic }) => topic), ["ann"]);
 });

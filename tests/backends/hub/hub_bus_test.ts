@@ -1,7 +1,7 @@
 /** HubBus, which uses a hub as a bus. */
 import assert from "node:assert/strict";
 import { HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
-import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Access, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, link, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { createEvent, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
@@ -363,6 +363,18 @@ Deno.test("a hub accepts clients with a valid token and refuses others with a re
   assert.deepEqual(await takeTexts(events, 1), ["x"]);
   await assert.rejects(alice.publish("m", "x"), /alice may not publish "m"/);
   await assert.rejects(alice.subscribe(["n", "m"], REJECT_ON_LOSS).ready, /alice may not subscribe to "m"/);
+});
+
+Deno.test("a HubBus asks for its inbox again when it has reconnected", async () => {
+  await using first = await LocalHub.start("mem:", { tokens: await Tokens.parse("s3cret ann all") });
+  await using second = await LocalHub.start("mem:", { tokens: await Tokens.parse("s3cret bob all") });
+  await using line = new Switchboard(first.port);
+  await using bus = new HubBus(`ws://127.0.0.1:${line.port}/`, { token: "s3cret" });
+  assert.equal(await bus.inbox(), new Access({ name: "ann" }).inbox);
+  line.target = second.port;
+  line.disconnect();
+  await bus.publish("n", "");
+  assert.equal(await bus.inbox(), new Access({ name: "bob" }).inbox);
 });
 
 Deno.test("ollie pub sends no request to a server without TLS at a wss: address", async () => {

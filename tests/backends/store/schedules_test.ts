@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { scopeKey } from "../../../lib/core/bus/publish/recurrence.ts";
 import { Client, runFor } from "../../../lib/platform/async/fair_share.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
@@ -76,6 +77,13 @@ for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]
     assert.deepEqual(plans, [BY_AUTHOR]);
   });
 }
+
+Deno.test("a listing shows the key of a schedule as its author has written it", async () => {
+  await using bus = new MemoryBus();
+  await bus.publish("a", "", { due: FAR, key: scopeKey({ name: "ann" }, "k"), headers: { "published-by": "ann" } });
+  await bus.publish("b", "", { due: FAR, key: scopeKey({}, "k") });
+  assert.deepEqual((await bus.later.list()).map(({ key }) => key), ["k", "k"]);
+});
 
 const REMINDERS = 1000;
 

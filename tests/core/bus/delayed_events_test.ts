@@ -1,9 +1,9 @@
 /** The limits and the keys of delayed events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
-import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { ollie, succeed } from "../../support/ollie.ts";
+import { succeed } from "../../support/ollie.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -48,17 +48,3 @@ for (const scheme of ["dir:", "sqlite:"]) {
     assert.equal((await bus.later?.list())?.length, 1);
   });
 }
-
-Deno.test("ollie later cancel takes the key of a delayed event, also one that a token has scheduled", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
-  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("1 ann all\n2 bob all") });
-  const options = { due: FAR, key: "k" };
-  await using ann = new HubBus(hub.url, { token: "1" });
-  await using bob = new HubBus(hub.url, { token: "2" });
-  await ann.publish("a", "", options);
-  const others = [await ann.publish("b", "", options), await bob.publish("a", "", options)];
-  const { code } = await ollie(["later", "cancel", "-t", "a", "--author", "ann", `sqlite:${directory.path}/bus`, "k"]);
-  assert.equal(code, 0);
-  assert.deepEqual((await bus.later?.list())?.map(({ id }) => id).sort(), others.map(({ id }) => id).sort());
-});

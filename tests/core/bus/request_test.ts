@@ -2,12 +2,13 @@ import assert from "node:assert/strict";
 import { MemoryBus, REPLY_ERROR, REPLY_TO } from "../../../lib/backends/mod.ts";
 import { type Published, reply, RequestError } from "../../../mod.ts";
 
-Deno.test("a request returns the first answer", async () => {
-  await using bus = new MemoryBus();
+Deno.test("a request returns the first answer in the inbox of its bus", async () => {
+  await using bus = Object.assign(new MemoryBus(), { inbox: () => Promise.resolve("reply.ann") });
   await using requests = bus.subscribe("double");
   const asking = bus.request("double", "21", { headers: { "content-type": "text/plain" } });
   const { value } = await requests.next();
   assert.equal(value?.headers?.["content-type"], "text/plain");
+  assert.match(value?.headers?.[REPLY_TO] ?? "", /^reply\.ann./);
   assert(value !== undefined && await reply(bus, value, "42"));
   assert.equal((await asking).text(), "42");
 });

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { AbstractBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { Access, createHubHandler, Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { type Bus, link, openBus, type OpenedBus } from "../../../mod.ts";
+import { type Bus, link, openBus, type OpenedBus, reply } from "../../../mod.ts";
 import { captureConsole } from "../../support/console.ts";
+import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { testTypedBus } from "./bus_suite.ts";
 
@@ -18,6 +19,15 @@ function throughHub(connect: (url: string) => Bus | Promise<Bus>) {
 testTypedBus({ name: "a SQLite bus", locate });
 testTypedBus({ name: "a hub's address", locate, connect: throughHub(openBus) });
 testTypedBus({ name: "a Spoke", locate, connect: throughHub((url) => new Spoke(url)) });
+
+Deno.test("a request asks for its answer in the inbox of the wrapped bus", async () => {
+  await using raw = Object.assign(new MemoryBus(), { inbox: () => Promise.resolve("reply.ann") });
+  await using requests = raw.subscribe("double");
+  const asking = wrapBus(raw).request("double", 21);
+  const [request] = await take(requests, 1);
+  await Promise.all([reply(raw, request, "42"), asking]);
+  assert.match(request.headers?.["reply-to"] ?? "", /^reply\.ann./);
+});
 
 Deno.test("a bus without schedules or jobs has their methods, which reject", async () => {
   class LiveBus extends AbstractBus {

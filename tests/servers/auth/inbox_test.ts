@@ -68,28 +68,6 @@ for (const [kind, token] of Object.entries(REQUESTERS)) {
   });
 }
 
-Deno.test("an HTTP client gets an answer in the inbox that /access names", async () => {
-  await using hub = await startHub();
-  const { inbox } = JSON.parse((await hub.get("/access", "ann-t0ken"))[1]);
-  const headers = { ...bearer("ann-t0ken"), "ollie-header-reply-to": `${inbox}1` };
-  assert.equal((await ask(`${hub.url}/pub/double`, { method: "POST", headers, body: "21" }))[0], 200);
-  const [request] = await take(hub.use(hub.bus.subscribe("double", { from: "start" })), 1);
-  await reply(hub.bus, request, "42");
-  assert.deepEqual(await hub.get(`/last/${inbox}1`, "ann-t0ken"), [200, "42"]);
-});
-
-Deno.test("an MQTT client gets an answer under its response information", async () => {
-  await using bus = new MemoryBus();
-  await using requests = bus.subscribe("double");
-  await using server = await serveMqtt(bus, SERVER_OPTIONS);
-  await using ann = await connectMqtt(server.url, "ann-t0ken");
-  const responseTopic = `${ann.responseInformation}/1`;
-  await ann.client.subscribeAsync(`${ann.responseInformation}/#`);
-  await ann.client.publishAsync("double", "21", { qos: 1, properties: { responseTopic } });
-  await reply(bus, (await take(requests, 1))[0], "42");
-  assert.deepEqual(await ann.take(1), [`${responseTopic} 42`]);
-});
-
 Deno.test("a requester gets its answer after it has reconnected to another hub", async () => {
   await using hub = await startHub();
   await using other = await serveHub(hub.bus, SERVER_OPTIONS);

@@ -1,12 +1,14 @@
-/** The messages of a restricted token wait for its window at the bus, and keep their order. */
+/** The messages of a restricted token keep their order, and its answers come to its inbox. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import mqtt from "mqtt-packet";
 import { Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { openRawBus } from "../../../lib/backends/mod.ts";
-import { takeTexts } from "../../support/reading.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { reply } from "../../../mod.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { TestClient } from "./mqtt_client.ts";
 import { open } from "./raw_client.ts";
 
 Deno.test("the will of a restricted client comes after all its messages", async () => {
@@ -26,4 +28,22 @@ Deno.test("the will of a restricted client comes after all its messages", async 
   );
   await connection.closeWrite();
   assert.deepEqual(await takeTexts(events, 201), [...texts, "offline"]);
+});
+
+Deno.test("an MQTT client gets an answer under its response information", async () => {
+  await using bus = new MemoryBus();
+  await using requests = bus.subscribe("double");
+  await using server = await serveMqtt(bus, { port: 0, tokens: await Tokens.parse("s3cret ann pub=double") });
+  const properties = { requestResponseInformation: true };
+  await using ann = await TestClient.connect(server.url, {
+    protocolVersion: 5,
+    username: "any",
+    password: "s3cret",
+    properties,
+  });
+  const responseTopic = `${ann.responseInformation}/1`;
+  await ann.client.subscribeAsync(`${ann.responseInformation}/#`);
+  await ann.client.publishAsync("double", "21", { qos: 1, properties: { responseTopic } });
+  await reply(bus, (await take(requests, 1))[0], "42");
+  assert.deepEqual(await ann.take(1), [`${responseTopic} 42`]);
 });

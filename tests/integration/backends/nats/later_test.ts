@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
+import { scopeKey } from "../../../../lib/core/bus/publish/recurrence.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { storedTexts, takeTexts } from "../../../support/reading.ts";
@@ -124,6 +125,13 @@ Deno.test("a listing by author on NATS reads the schedules of others only once",
   assert.equal(reads.mock.callCount(), 3, "the new message, and both schedules of the author");
   assert.deepEqual(await listIds(), [second.id]);
   assert.equal(reads.mock.callCount(), 3, "nothing has ended since");
+});
+
+Deno.test("a listing on NATS shows the key of a schedule as its author has written it", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = await NatsBus.open(server.url(), STREAM);
+  await bus.publish("n", "", { due: FAR, key: scopeKey({ name: "ann" }, "k"), headers: { "published-by": "ann" } });
+  assert.deepEqual((await bus.later?.list())?.map(({ key }) => key), ["k"]);
 });
 
 Deno.test("recurring events on NATS keep their keys when the caller reuses its options", async () => {
