@@ -143,6 +143,23 @@ Deno.test("a session ends for good when its token gets a secret", async () => {
   assert.deepEqual(changes, ["forbidden"]);
 });
 
+Deno.test("a revocation applies between an earlier check that was slow and a later one that is pending", async () => {
+  await using fixture = new Fixture();
+  const { changes } = await fixture.openSession();
+  const finishers = [];
+  for (const access of [allow("less"), undefined, undefined]) {
+    const answer = Promise.withResolvers<void>();
+    fixture.meanwhile.push(() => answer.promise);
+    const checked = fixture.change("old", access);
+    await until("the start of the check", () => fixture.meanwhile.length === 0);
+    finishers.push(() => (answer.resolve(), checked));
+  }
+  await finishers[0]();
+  await finishers[1]();
+  assert.deepEqual(changes, ["less", "forbidden"]);
+  await finishers[2]();
+});
+
 Deno.test("a session ends, and its client may reconnect, when the check of its token never ends", async () => {
   await using fixture = new Fixture();
   const { changes } = await fixture.openSession();
