@@ -197,6 +197,7 @@ Deno.test("an Access refuses an option that is unknown or has the wrong type", (
 Deno.test("a client reads its direct events under its name as a topic writes it", () => {
   const ann = new Access({ name: "Ann Lee" });
   assert(ann.maySubscribe("direct:Ann%20Lee") && ann.mayRead("direct:Ann%20Lee"));
+  assert.deepEqual([ann.readable, new Access({}).readable], [["direct:Ann%20Lee"], []]);
   assert(!new Access({ name: "Ann%20Lee" }).mayRead("direct:Ann%20Lee"));
 });
 

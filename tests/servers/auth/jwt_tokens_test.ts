@@ -65,6 +65,8 @@ Deno.test("a token with a wrong claim or signature is refused, and the caller ge
   for (const forged of [`${none}.${body}.`, `${none}.${body}.AA`, `${head}.${body}.AA`, "guess"]) {
     assert.equal(await tokens.authenticate(forged), undefined, forged);
   }
+  // Another verifier may know this token, and have a better reason.
+  assert.deepEqual([await authenticate("guess"), reasons], [undefined, []]);
   assert.equal(await authenticate(`${head}..AA.AA.AA`), undefined);
   assert.match(reasons.pop() ?? "", /encrypted/);
   const mail = await tokens.authenticate(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));

@@ -98,3 +98,10 @@ Deno.test("a hub on loopback refuses a proxy unless it trusts one, even with a v
     }
   }
 });
+
+Deno.test("a hub that expects strangers serves a proxy", async () => {
+  for (const options of [{ trustedProxies: ["127.0.0.1"] }, { hostname: "0.0.0.0" }]) {
+    await using hub = await LocalHub.start("mem:", { anonymous: true, ...options });
+    assert.equal(await handshakeStatus(hub.port, { "x-forwarded-for": "192.0.2.7" }), 101);
+  }
+});

@@ -84,6 +84,10 @@ Deno.test("a topic or a group with the name link does not allow links", async ()
   assert.equal((await (await Tokens.parse("a ann pub=link work=link")).authenticate("a"))?.mayLink, false);
 });
 
+Deno.test("a token file reports an invalid name of a group as the error of its line", async () => {
+  await assert.rejects(Tokens.parse("a ann work=a/b"), { name: "TokensError", message: /^line 1: / });
+});
+
 Deno.test("a token file refuses an unexpanded variable as a token or a secret", async () => {
   for (const variable of ["$TOKEN", "${TOKEN}", "$my_token2", "${TOKEN:-x}"]) {
     for (const line of [`${variable} ann all`, `s3cret ann pub=a secret=${variable}`]) {

@@ -74,6 +74,14 @@ Deno.test("a restricted client's schedule may wait for the quota, even if its ti
   assert.deepEqual(["ann", "root"].map(mayDelay), [true, false]);
 });
 
+Deno.test("a batch with stopOnFailure publishes nothing after an event that a permission or the quota refuses", async () => {
+  await using users = limitUsers({ scheduledBytes: 1 });
+  for (const refused of [{ topic: "news", payload: "" }, createSchedule("12")]) {
+    const results = await users.connect("ann").publish([refused, createSchedule()], { stopOnFailure: true });
+    assert(results.every((result) => result instanceof Error));
+  }
+});
+
 Deno.test("a schedule that replaces another by its key counts once", async () => {
   await using users = limitUsers({ schedules: 1 });
   const schedules = ["a", "a", "b"].map((key) => createSchedule("", key));

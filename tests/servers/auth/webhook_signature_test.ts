@@ -60,10 +60,17 @@ Deno.test("the example of Standard Webhooks is accepted, also under Svix's names
 
 Deno.test("the example of Standard Webhooks is refused when a part of it is changed", async () => {
   const signatures = ["", "v1,", OTHER_SIGNATURE, SIGNATURE.replace("v1", "v2"), SIGNATURE.slice(0, 23)];
+  // Only the first sixteen count.
+  signatures.push(`${OTHER_SIGNATURE} `.repeat(16) + SIGNATURE);
   const changes = [{ id: "msg_2" }, { timestamp: SECONDS + 1 }, { body: "{}" }, { secrets: [GITHUB_SECRET] }];
   for (const change of [...changes, ...signatures.map((signature) => ({ signature }))]) {
     await assert.rejects(verifyStandard(change), { status: 401, message: /its webhook-signature is wrong; / });
   }
+});
+
+Deno.test("a request without a signature is refused", async () => {
+  const verified = verifyWebhook(new Headers(), new Uint8Array(), [SECRET]);
+  await assert.rejects(verified, { status: 401, message: /it has no signature/ });
 });
 
 Deno.test("a timestamp may differ from the clock by five minutes", async () => {

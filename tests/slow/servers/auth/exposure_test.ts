@@ -19,14 +19,6 @@ async function upgrade(url: string, protocols: string[]): Promise<void> {
   using _ = await RawWebSocket.connect(Number(new URL(url).port), { headers, protocols });
 }
 
-Deno.test("a hub that expects strangers serves a proxy", async () => {
-  await using bus = new MemoryBus();
-  for (const options of [{ trustedProxies: ["127.0.0.1"] }, { hostname: "0.0.0.0" }]) {
-    await using hub = await serveHub(bus, { port: 0, anonymous: true, ...options });
-    await upgrade(hub.url, []);
-  }
-});
-
 Deno.test("ntfy and MQTT serve a proxy only if they expect strangers", async () => {
   await using bus = new MemoryBus();
   for (const anonymous of [false, true]) {
