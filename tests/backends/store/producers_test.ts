@@ -1,4 +1,4 @@
-/** Producers on a directory and a SQLite bus: several publishers, stale retries, and failed writes. */
+/** Producers on a directory and a SQLite bus: stale retries, and failed writes. See also `durability_model.ts`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -11,19 +11,6 @@ function publish(bus: RawBus, id: string, sequence: number, oldest = 0) {
 }
 
 for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
-  Deno.test(`${store} stores an event once when two buses get it at once, in opposite orders`, async () => {
-    using directory = temporaryDirectory();
-    await using one = await openRawBus(`${scheme}${directory.path}/bus`);
-    await using other = await openRawBus(`${scheme}${directory.path}/bus`);
-    const publishAll = (bus: RawBus, order: number[]) => Promise.all(order.map((n) => publish(bus, `${n % 250}.`, n)));
-    const [first, second] = await Promise.all([
-      publishAll(one, numbers(500)),
-      publishAll(other, numbers(500).reverse()),
-    ]);
-    assert.deepEqual(first, second.reverse());
-    assert.equal((await Array.fromAsync(one.subscribe("n", { from: "start", until: "now" }))).length, 500);
-  });
-
   Deno.test(`${store} refuses a stale retry without failing the series of another producer`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
