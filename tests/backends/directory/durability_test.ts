@@ -5,7 +5,7 @@ import { checkDurability } from "../store/durability_model.ts";
 
 Deno.test("a directory stores each event once, and syncs it on request before it answers, whatever fails", async () => {
   await checkDurability({
-    faults: ["locked", "full disk", "no memory", "lost sync", "recovered sync", "file sync", "rename"],
+    faults: ["insertion", "locked", "full disk", "no memory", "lost sync", "recovered sync", "file sync", "rename"],
     open: (path) => new DirectoryBus(path),
     isSynced: (disk, path, id) =>
       exists(`${path}/events/${id}`) &&

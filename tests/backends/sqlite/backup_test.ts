@@ -1,9 +1,14 @@
 /** `backup` of a SQLite bus. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { Worker } from "node:worker_threads";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { openBus } from "../../../mod.ts";
 import { takeJob } from "../../support/reading.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { changeUmask } from "../../support/umask.ts";
 import { publishMany, readTexts, testOnDatabase as test } from "./database.ts";
 
@@ -49,6 +54,42 @@ test("a backup replaces an earlier one by a single private file", async (bus) =>
   assert.equal(Deno.statSync(copy).mode, 0o100600);
   assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name), ["it's a copy"]);
 });
+
+test("a backup syncs the copy before it has its name, and then the name", async (bus, path) => {
+  await bus.publish("a", "1");
+  const copy = `${path}.copy`;
+  const { setTimeout } = realTime;
+  using _noSyncWhileCopying = replaceMethod(realTime, "setTimeout", (callback) => setTimeout(callback, 3_600_000));
+  const syncs: { ino: number | null; hasName: boolean }[] = [];
+  using _sync = replaceMethod(Deno.FsFile.prototype, "sync", async function (this: Deno.FsFile) {
+    await setImmediate();
+    syncs.push({ ino: this.statSync().ino, hasName: exists(copy) });
+  });
+  await bus.backup(copy);
+  assert.deepEqual(syncs, [
+    { ino: Deno.statSync(copy).ino, hasName: false },
+    { ino: Deno.statSync(dirname(copy)).ino, hasName: true },
+  ]);
+});
+
+for (
+  const [change, suffix, error] of [
+    ["the bus is replaced", "", /removed or replaced/],
+    ["the target gets a log", ".copy-wal", /changes are in .*copy-wal/],
+  ] as const
+) {
+  test(`a backup fails when ${change} meanwhile`, async (bus, path) => {
+    await bus.publish("a", "1");
+    const { terminate } = Worker.prototype;
+    using _afterCopying = replaceMethod(Worker.prototype, "terminate", function (this: Worker) {
+      Deno.writeTextFileSync(`${path}.other`, "other");
+      Deno.renameSync(`${path}.other`, path + suffix);
+      return terminate.call(this);
+    });
+    await assert.rejects(bus.backup(`${path}.copy`), error);
+    assert(!exists(`${path}.copy`));
+  });
+}
 
 test("closing a bus waits for its backup", async (bus, path) => {
   await bus.publish("a", "1");

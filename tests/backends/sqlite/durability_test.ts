@@ -4,7 +4,7 @@ import { checkDurability } from "../store/durability_model.ts";
 
 Deno.test("a SQLite bus stores each event once, and syncs it on request before it answers, whatever fails", async () => {
   await checkDurability({
-    faults: ["locked", "full disk", "no memory", "lost sync", "recovered sync"],
+    faults: ["insertion", "locked", "full disk", "no memory", "lost sync", "recovered sync"],
     open: (path) => new SqliteBus(path),
     isSynced: (disk, _path, id) => disk.hasSyncedRow(id),
     // The progress of a producer is stored in the row of its event.

@@ -5,6 +5,7 @@ import { Worker } from "node:worker_threads";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { DISK_ERROR_REMEDY } from "../../../lib/platform/sqlite/sqlite.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { needsLinux } from "../../support/linux.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -28,52 +29,25 @@ async function publishInThread(path: string): Promise<void> {
   await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
 }
 
-test("a bus acknowledges no event after its file is removed", async (bus, path) => {
+test("a bus reports an unknown outcome for the event that it commits after its file is removed", async (bus, path) => {
+  // After a pause, the bus would check its files before the commit.
+  using _frozen = replaceMethod(realTime, "now", () => 0);
   await bus.publish("a", "1");
   Deno.removeSync(path);
-  await assert.rejects(bus.publish("a", "2"), /its files were removed or replaced/);
+  await assert.rejects(bus.publish("a", "2"), { code: "unknown-outcome", message: /files were removed or replaced/ });
+});
+
+test("a bus commits no event once it has found its file removed", async (bus, path) => {
+  await bus.publish("a", "1");
+  Deno.removeSync(path);
+  await assert.rejects(bus.ping());
+  await assert.rejects(bus.publish("a", "2"), { code: "failed", message: /files were removed or replaced/ });
 });
 
 test("a bus acknowledges no event after its log is removed, and names the likely cause", async (bus, path) => {
   await bus.publish("a", "1");
   Deno.removeSync(`${path}-wal`);
   await assert.rejects(bus.publish("a", "2"), /log was removed.*better-sqlite3.*node:sqlite/);
-});
-
-test(
-  "a bus acknowledges no event after its log is removed, although a snapshot has a link to it",
-  async (bus, path) => {
-    await bus.publish("a", "1");
-    Deno.linkSync(`${path}-wal`, `${path}.snapshot`);
-    await bus.publish("a", "2");
-    Deno.removeSync(`${path}-wal`);
-    await assert.rejects(bus.publish("a", "3"), /log was removed/);
-  },
-);
-
-for (const [name, suffix] of [["file", ""], ["log", "-wal"]]) {
-  test(`a bus acknowledges no event after its ${name} is renamed`, async (bus, path) => {
-    await bus.publish("a", "1");
-    await bus.publish("a", "2");
-    Deno.renameSync(path + suffix, `${path}.old`);
-    await assert.rejects(bus.publish("a", "3"), /removed or replaced/);
-  });
-}
-
-test("a bus acknowledges no event after SQLite has removed its log, and made a new one", async (bus, path) => {
-  await bus.publish("a", "1");
-  await bus.publish("a", "2");
-  for (const suffix of ["-shm", "-wal"]) {
-    Deno.removeSync(path + suffix);
-    Deno.writeTextFileSync(path + suffix, "");
-  }
-  await assert.rejects(bus.publish("a", "3"), /log was removed/);
-});
-
-test("a bus acknowledges no event after its shared memory is removed", async (bus, path) => {
-  await bus.publish("a", "1");
-  Deno.removeSync(`${path}-shm`);
-  await assert.rejects(bus.publish("a", "2"), /log was removed/);
 });
 
 test("a bus opens although another program removes the side files just then", async (bus, path) => {

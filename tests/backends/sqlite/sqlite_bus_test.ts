@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { CommitSignal } from "../../../lib/backends/sqlite/commit_signal.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { until } from "../../support/deadline.ts";
@@ -259,4 +260,16 @@ test("each commit of another connection wakes a subscriber, without a poll", asy
     await publisher.publish("n", `${n}`);
     assert.deepEqual(await takeTexts(events, 1), [`${n}`]);
   }
+});
+
+test("a subscriber receives the event of another connection before a later one of its own bus", async (bus, path) => {
+  await using other = new SqliteBus(path);
+  await Promise.all([bus.publish("start", ""), other.publish("start", "")]);
+  using _noWatch = replaceMethod(CommitSignal.prototype, "watch", () => Promise.resolve());
+  await using events = await awaitReady(bus.subscribe("a"));
+  await bus.publish("a", "live");
+  assert.deepEqual(await takeTexts(events, 1), ["live"]);
+  await other.publish("a", "other");
+  await bus.publish("a", "own");
+  assert.deepEqual(await takeTexts(events, 2), ["other", "own"]);
 });

@@ -7,6 +7,7 @@ import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts"
 import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
 import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
+import { hurryLockWaits } from "../../support/lock_waits.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
@@ -197,6 +198,31 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     await use(from, (bus) => bus.publish("a", "2"));
   });
 }
+
+Deno.test("the old bus stays usable when a move cannot claim the new one", async () => {
+  using directory = temporaryDirectory();
+  const from = `${directory.path}/old`;
+  await use(from, (bus) => bus.publish("a", "1"));
+  using _claim = replaceMethod(DatabaseTarget.prototype, "claim", () => Promise.reject(new Error("it is in use")));
+  await assert.rejects(move(from, `sqlite:${directory.path}/new.db`), /it is in use/);
+  await use(from, (bus) => bus.publish("a", "2"));
+});
+
+Deno.test("a move refuses a directory that another move or a publisher has open", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  await use(from, (bus) => read(bus, ">", { from: "start" }).then(() => bus.publish("a", "1")));
+  const refusal = { code: "conflict", message: /^cannot use .* for a move/ };
+  {
+    using _otherMove = new DirectoryOrigin(from);
+    await assert.rejects(move(from, to), refusal);
+  }
+  await use(from, async (bus) => {
+    await bus.publish("a", "2", { key: "k" });
+    using _impatience = hurryLockWaits();
+    await assert.rejects(move(from, to), refusal);
+  });
+});
 
 Deno.test("a move keeps the files that another program has put into tmp/", async () => {
   using directory = temporaryDirectory();

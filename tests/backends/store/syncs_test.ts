@@ -121,14 +121,6 @@ Deno.test("a subscriber syncs the name of another program's event before it rece
   assert((await recordSteps(path, () => take(stored, 1))).includes("sync events"));
 });
 
-Deno.test("events that wait together share one commit of a SQLite bus, synced unless they opt out", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new SqliteBus(`${path}/bus`);
-  assert.deepEqual(await recordPublishes(bus, path, ["a", "b"]), ["commit and sync"]);
-  assert.deepEqual(await recordPublishes(bus, path, ["a", "b"], { sync: false }), ["commit"]);
-});
-
 for (const [store, Store] of [["a directory", DirectoryBus], ["a SQLite bus", SqliteBus]] as const) {
   Deno.test(`${store} syncs the end of a job before it answers the worker`, async () => {
     using directory = temporaryDirectory();

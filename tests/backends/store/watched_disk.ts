@@ -19,19 +19,32 @@ const WAL_INDEX_HEADER_BYTES = 48;
 const FAILED_SYNC = 1034;
 
 /** The ways in which a commit fails. The next process may recover a commit whose sync has failed. */
-export const COMMIT_FAULTS = {
+const COMMIT_FAULTS = {
   "locked": { message: "database is locked", errcode: 5, isStored: false },
   "full disk": { message: "database or disk is full", errcode: 13, isStored: false },
   "no memory": { message: "out of memory", errcode: 7, isStored: false },
+  "damage": { message: "database disk image is malformed", errcode: 11, isStored: false },
   "lost sync": { message: "disk I/O error", errcode: FAILED_SYNC, isStored: false },
   "recovered sync": { message: "disk I/O error", errcode: FAILED_SYNC, isStored: true },
 } as const;
 
-/** A way in which a commit, or the sync or the rename of a file, fails. */
-export type Fault = keyof typeof COMMIT_FAULTS | "file sync" | "rename";
+/** A way in which a commit fails, or the insertion of a row before it, or the sync or the rename of a file. */
+export type Fault = keyof typeof COMMIT_FAULTS | "insertion" | "file sync" | "rename";
+
+function isCommitFault(fault: Fault | undefined): fault is keyof typeof COMMIT_FAULTS {
+  return fault !== undefined && fault in COMMIT_FAULTS;
+}
+
+/** Returns the error with which SQLite reports a fault. */
+export function createSqliteError(fault: keyof typeof COMMIT_FAULTS): Error {
+  const { message, errcode } = COMMIT_FAULTS[fault];
+  return Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR", errcode });
+}
 
 /** The disk of this process, until the end of the block. */
 export class WatchedDisk implements Disposable {
+  /** Whether each commit that has written was synced, in their order. */
+  readonly commits: ("synced" | "not synced")[] = [];
   /** The ids and the payloads of the events and the schedules that a synced commit has covered. */
   readonly #syncedRows = new Set<string>();
   /** The paths of the files whose content is synced, and of those whose name is synced. */
@@ -104,9 +117,13 @@ export class WatchedDisk implements Disposable {
 
   #watchCommits(): void {
     const { run } = Sqlite.prototype;
+    const isInsertionFailing = () => this.#isFailing("insertion");
     const commit = (sql: Sqlite) => this.#commit(sql, () => run.call(sql, "COMMIT"));
     this.#replacements.use(replaceMethod(Sqlite.prototype, "run", function (this: Sqlite, statement, ...values) {
-      if (statement === "COMMIT" && this instanceof DurableSqlite) return commit(this);
+      if (this instanceof DurableSqlite) {
+        if (statement === "COMMIT") return commit(this);
+        if (statement.startsWith("INSERT") && isInsertionFailing()) throw createSqliteError("full disk");
+      }
       return run.call(this, statement, ...values);
     }));
   }
@@ -114,17 +131,19 @@ export class WatchedDisk implements Disposable {
   #commit(sql: Sqlite, runCommit: () => number): number {
     const isSynced = sql.readPragma("synchronous") >= SYNCHRONOUS_FULL;
     const fault = this.#plan?.fault;
-    if (fault !== undefined && fault !== "file sync" && fault !== "rename") {
-      const { message, errcode, isStored } = COMMIT_FAULTS[fault];
+    if (isCommitFault(fault)) {
+      const { errcode, isStored } = COMMIT_FAULTS[fault];
       if ((isSynced || errcode !== FAILED_SYNC) && this.#isFailing(fault)) {
         if (isStored) runCommit();
-        throw Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR", errcode });
+        throw createSqliteError(fault);
       }
     }
     const before = readWalIndex(sql);
     const changes = runCommit();
     // A commit that writes nothing syncs nothing. One that writes also syncs those of all connections before it.
-    if (isSynced && readWalIndex(sql) !== before) this.#recordRows(sql);
+    if (readWalIndex(sql) === before) return changes;
+    this.commits.push(isSynced ? "synced" : "not synced");
+    if (isSynced) this.#recordRows(sql);
     return changes;
   }
 

@@ -1,0 +1,71 @@
+/** A SQLite bus refuses a file that does not belong to its write-ahead log (WAL), such as a restored backup. */
+import assert from "node:assert/strict";
+import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
+import { FIRST_FORMAT } from "../../../lib/backends/store/format.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { unpackSample } from "../store/formats/sample.ts";
+import { runSql, temporaryDatabase, testOnDatabase as test } from "./database.ts";
+
+async function append(connection: DatabaseConnection, bytes = 1): Promise<void> {
+  await connection.append((appender) => appender.publish({ topic: "a", payload: new Uint8Array(bytes) }), { bytes });
+}
+
+/** Asserts that a file is refused beside the WAL of a connection, as it would be left if its process were killed. */
+async function assertRefused(file: Uint8Array, { path }: DatabaseConnection): Promise<void> {
+  Deno.writeFileSync(`${path}.restored`, file);
+  Deno.copyFileSync(`${path}-wal`, `${path}.restored-wal`);
+  const open = async () => await (await DatabaseConnection.open(`${path}.restored`, "bus"))[Symbol.asyncDispose]();
+  await assert.rejects(open, /the file was replaced, but the old file's write-ahead log still exists/);
+}
+
+/** The ways in which a WAL begins again. */
+const RESTARTS: Record<string, (connection: DatabaseConnection) => unknown> = {
+  "another program has emptied": ({ path }) => runSql(path, "PRAGMA wal_checkpoint(TRUNCATE)").close(),
+  "a full disk has emptied": (connection) => connection.reclaimSpace("publish"),
+  "prune has emptied": (connection) => connection.truncateWal(),
+  "was full": (connection) => append(connection, 4_200_000),
+};
+
+for (const [how, restart] of Object.entries(RESTARTS)) {
+  Deno.test(`a backup is refused beside the first commit into a WAL that ${how}`, async () => {
+    using database = temporaryDatabase();
+    // Otherwise the next commit may be late enough for the periodic record.
+    using _frozen = replaceMethod(realTime, "now", () => 0);
+    await using connection = await DatabaseConnection.open(database.path, "bus");
+    const backup = Deno.readFileSync(database.path);
+    await append(connection);
+    await restart(connection);
+    await append(connection);
+    await assertRefused(backup, connection);
+  });
+}
+
+Deno.test("the file of another bus is refused beside the WAL of a migration", async () => {
+  using directory = temporaryDirectory();
+  await using other = await DatabaseConnection.open(`${directory.path}/other`, "bus");
+  const { file } = unpackSample(FIRST_FORMAT, "database", directory.path);
+  await using connection = await DatabaseConnection.open(file, "maintenance", () => {});
+  await assertRefused(Deno.readFileSync(other.path), connection);
+});
+
+test("a bus acknowledges no event after a backup is copied over its file", async (bus, path) => {
+  await bus.identity();
+  const backup = Deno.readFileSync(path);
+  await bus.publish("a", "1");
+  await bus.close();
+  using _frozen = replaceMethod(realTime, "now", () => 0);
+  await bus.publish("a", "2");
+  Deno.writeFileSync(path, backup);
+  // The clock of a file system may not have advanced since the last write.
+  Deno.utimeSync(path, 1, 1);
+  await assert.rejects(bus.publish("a", "3"), /removed or replaced/);
+  await bus.close();
+  assert.deepEqual(Deno.readFileSync(path), backup);
+});
+
+test("a bus does not begin anew beside the WAL of a missing file", async (bus, path) => {
+  Deno.writeTextFileSync(`${path}-wal`, "events");
+  await assert.rejects(bus.publish("a", ""), /the file is missing, but its log is left/);
+});

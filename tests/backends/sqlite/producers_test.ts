@@ -1,0 +1,61 @@
+/** The progress of producers, which a SQLite bus stores in the rows of its events, and now and then in a table. */
+import assert from "node:assert/strict";
+import { type RawPublishOptions, SqliteBus } from "../../../lib/backends/mod.ts";
+import { WatchedDisk } from "../store/watched_disk.ts";
+import { readTexts, testOnDatabase as test } from "./database.ts";
+
+/** Returns the event of a name such as `p1`, which has a producer and its sequence number. `-` has no producer. */
+function createEvent(name: string, options?: RawPublishOptions) {
+  const producer = name === "-" ? undefined : { id: name[0], sequence: Number(name[1]), oldest: 0 };
+  return { topic: "a", payload: name, options: { ...options, producer } };
+}
+
+test(
+  "another connection recognizes each event of a mixed batch, also after prune has removed it",
+  async (bus, path) => {
+    const names = ["p0", "p1", "q2", "q4", "-", "q5", "p2"];
+    const results = await bus.publishBatch(names.map((name) => createEvent(name)));
+    const retries = names.filter((name) => name !== "-").map((name) => createEvent(name));
+    const expected = results.toSpliced(names.indexOf("-"), 1);
+    await using other = new SqliteBus(path);
+    assert.deepEqual(await other.publishBatch(retries), expected);
+
+    const last = await bus.publishBatch([createEvent("p3")]);
+    await bus.prune({ keep: 0 });
+    assert.deepEqual(await other.publishBatch([...retries, createEvent("p3")]), [...expected, ...last]);
+    assert.deepEqual(await readTexts(bus), []);
+  },
+);
+
+test(
+  "a connection reads the progress that another one has saved, although it has that producer in memory",
+  async (bus, path) => {
+    await using other = new SqliteBus(path);
+    const schedule = (name: string) => [createEvent(name, { due: "2999-01-01T00:00:00Z" })];
+    await bus.publishBatch(schedule("p0"));
+    await bus.publishBatch([createEvent("p1")]);
+    const first = await other.publishBatch(schedule("p2"));
+    assert.deepEqual(await bus.publishBatch(schedule("p2")), first);
+  },
+);
+
+for (const fault of ["insertion", "full disk"] as const) {
+  test(`a batch is stored once when a fault of the kind "${fault}" undoes its first transaction`, async (bus, path) => {
+    await bus.publishBatch([createEvent("p0")]);
+    using disk = new WatchedDisk();
+    disk.plan(fault, [true]);
+    const batch = [createEvent("p1"), createEvent("p2", { key: "k" })];
+    const results = await bus.publishBatch(batch);
+    await using other = new SqliteBus(path);
+    assert.deepEqual(await other.publishBatch(batch), results);
+    assert.deepEqual(await readTexts(bus), ["p0", "p1", "p2"]);
+  });
+}
+
+test("prune frees the key of days together with its event", async (bus) => {
+  const publish = () => bus.publish("a", "1", { key: "k", deduplicationWindow: "days" });
+  await publish();
+  await bus.prune({ keep: 0 });
+  await publish();
+  assert.deepEqual(await readTexts(bus), ["1"]);
+});
