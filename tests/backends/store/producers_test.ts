@@ -1,8 +1,10 @@
 /** Producers on a directory and a SQLite bus: stale retries, and failed writes. See also `durability_model.ts`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { MAX_PRODUCERS } from "../../../lib/backends/store/producers.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readPayloads } from "../directory/bus_files.ts";
+import { runSql, temporaryDatabase } from "../sqlite/database.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => i);
 
@@ -15,12 +17,34 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
     await publish(bus, "a", 1, 1);
+    // It was sent before the producer had the result of its event 0.
+    await publish(bus, "a", 2, 0);
     const enqueue = (id: string) => bus.enqueue?.("n", id, { producer: { id, sequence: 0, oldest: 0 } }, {});
     const results = await Promise.allSettled(["b", "a", "c"].map(enqueue));
     const outcomes = results.map((result) => result.status === "rejected" ? result.reason.code : "stored");
     assert.deepEqual(outcomes, ["stored", "conflict", "stored"]);
   });
 }
+
+Deno.test("a retry whose producer a flood of others has pushed out is not stored again", async () => {
+  using database = temporaryDatabase();
+  await using bus = await openRawBus(database.address);
+  // The store saves the producer of a schedule at once.
+  const schedule = (id: string, firstSentAt?: number) => {
+    const options = { due: "2999-01-01T00:00:00Z", producer: { id, sequence: 0, oldest: 0, firstSentAt } };
+    return { topic: "n", payload: "", options };
+  };
+  const firstSentAt = Date.now();
+  await bus.publishBatch([schedule("first")]);
+  runSql(
+    database.path,
+    `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${MAX_PRODUCERS})
+    INSERT INTO producers SELECT i, ${firstSentAt}, '[0]' FROM n`,
+  ).close();
+  const later = await bus.publishBatch(numbers(300).map((n) => schedule(`later ${n}`)));
+  const [evicted, remembered] = await bus.publishBatch(["first", "later 0"].map((id) => schedule(id, firstSentAt)));
+  assert.deepEqual([Object(evicted).code, remembered], ["unknown-outcome", later[0]]);
+});
 
 Deno.test("a directory stores each event of a producer once, whichever write or sync has failed", async () => {
   const { prototype } = Deno.FsFile;

@@ -72,6 +72,14 @@ for (const scheme of ["dir", "sqlite"]) {
     await awaitUpkeep(bus);
   });
 
+  test("a bus that is closed at once does not start its retention", async (address) => {
+    await using bus = await openRawBus(address);
+    await bus.publish("a", "kept");
+    const closed = await openRawBus(address, { retention: { keep: 0 } });
+    await closed.close();
+    assert.deepEqual(await storedTexts(bus), ["kept"]);
+  });
+
   test("a read of stored events publishes a due event, even if it is cancelled at once", async (address) => {
     await neglect(address);
     {

@@ -5,6 +5,7 @@ import { FIRST_FORMAT, FORMAT } from "../../../../lib/backends/store/format.ts";
 import { within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readTexts } from "../../sqlite/database.ts";
+import { WatchedDisk } from "../watched_disk.ts";
 import { locateBus, MAILS, readTables, STORES, unpackSample } from "./sample.ts";
 
 /** Sets the clock back to just after a sample was made, when its key holds and its retry is not due. */
@@ -50,15 +51,17 @@ for (let format = FIRST_FORMAT; format <= FORMAT; format++) {
       assert.deepEqual(logged, format < FORMAT ? [`migrated ${file} from format ${format} to format ${FORMAT}`] : []);
     });
 
-    Deno.test(`a ${store} of format ${format} gets the tables of a new one`, async () => {
+    Deno.test(`a ${store} of format ${format} gets the tables of a new one, in a synced commit`, async () => {
       using old = temporaryDirectory();
       using empty = temporaryDirectory();
       const buses = [unpackSample(format, store, old.path), locateBus(store, empty.path)];
+      using disk = new WatchedDisk();
       for (const { address } of buses) {
         await using bus = await openRawBus(address, { log() {} });
         await bus.publish("a", "", { key: "a" });
       }
       assert.equal(readTables(buses[0].file), readTables(buses[1].file));
+      assert.deepEqual(new Set(disk.commits), new Set(["synced"]));
     });
   }
 }
