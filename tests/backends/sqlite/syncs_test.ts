@@ -5,6 +5,7 @@ import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
 import { createSinglePublisher } from "../../../lib/backends/sqlite/single_publisher.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { until } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -63,6 +64,14 @@ test("the first event of a handle is synced, also when it shares its commit with
   await using jobs = other.work("g", "a", { from: "start" });
   const job = await takeJob(jobs);
   assert.deepEqual(await recordCommits(() => Promise.all([other.publish("b", ""), job.ack()])), ["synced"]);
+});
+
+test("a duplicate syncs the original that has opted out", async (bus) => {
+  // Otherwise the duplicate may be late enough for the periodic record, which it would sync.
+  using _frozen = replaceMethod(realTime, "now", () => 0);
+  await bus.publish("a", "first");
+  await bus.publish("a", "", { key: "k", sync: false });
+  assert.deepEqual(await recordCommits(() => bus.publish("a", "", { key: "k" })), ["synced"]);
 });
 
 test("a change of jobs that changes nothing does not write", async (bus, path) => {
