@@ -2,7 +2,7 @@
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { checkDurability } from "../store/durability_model.ts";
 
-Deno.test("a SQLite bus stores each event once, and syncs it on request before it answers, whatever fails", async () => {
+Deno.test("a SQLite bus stores each event once and syncs it on request before it answers, whatever fails", async () => {
   await checkDurability({
     faults: ["insertion", "locked", "full disk", "no memory", "lost sync", "recovered sync"],
     open: (path) => new SqliteBus(path),

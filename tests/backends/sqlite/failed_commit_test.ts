@@ -1,5 +1,6 @@
 /** A SQLite bus stops its writes after a failed sync, and after it has met damage. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
 import { FailedSyncError } from "../../../lib/platform/sqlite/failed_sync.ts";
@@ -23,7 +24,7 @@ for (
     await assert.rejects(bus.publish("a", "3"), message);
     await assert.rejects(bus.ping(), message);
     await bus.close();
-    assert.deepEqual(readFiles(), before);
+    assert(isDeepStrictEqual(readFiles(), before), "the files have changed");
     assert.deepEqual(await readTexts(bus), ["1"]);
   });
 }

@@ -1,10 +1,10 @@
 /** A SQLite bus refuses a file that does not belong to its write-ahead log (WAL), such as a restored backup. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
 import { FIRST_FORMAT } from "../../../lib/backends/store/format.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
-import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { steppedClock } from "../../support/turns.ts";
 import { unpackSample } from "../store/formats/sample.ts";
 import { runSql, temporaryDatabase, testOnDatabase as test } from "./database.ts";
 
@@ -32,7 +32,7 @@ for (const [how, restart] of Object.entries(RESTARTS)) {
   Deno.test(`a backup is refused beside the first commit into a WAL that ${how}`, async () => {
     using database = temporaryDatabase();
     // Otherwise the next commit may be late enough for the periodic record.
-    using _frozen = replaceMethod(realTime, "now", () => 0);
+    using _frozen = steppedClock(0);
     await using connection = await DatabaseConnection.open(database.path, "bus");
     const backup = Deno.readFileSync(database.path);
     await append(connection);
@@ -55,14 +55,14 @@ test("a bus acknowledges no event after a backup is copied over its file", async
   const backup = Deno.readFileSync(path);
   await bus.publish("a", "1");
   await bus.close();
-  using _frozen = replaceMethod(realTime, "now", () => 0);
+  using _frozen = steppedClock(0);
   await bus.publish("a", "2");
   Deno.writeFileSync(path, backup);
   // The clock of a file system may not have advanced since the last write.
   Deno.utimeSync(path, 1, 1);
   await assert.rejects(bus.publish("a", "3"), /removed or replaced/);
   await bus.close();
-  assert.deepEqual(Deno.readFileSync(path), backup);
+  assert(isDeepStrictEqual(Deno.readFileSync(path), backup), "the backup has changed");
 });
 
 test("a bus does not begin anew beside the WAL of a missing file", async (bus, path) => {

@@ -5,11 +5,11 @@ import { Worker } from "node:worker_threads";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { DISK_ERROR_REMEDY } from "../../../lib/platform/sqlite/sqlite.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { needsLinux } from "../../support/linux.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { steppedClock } from "../../support/turns.ts";
 import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
 /** Whether this process has a lock on a file. Without one, the next `sqlite3` to exit removes the log. */
@@ -31,7 +31,7 @@ async function publishInThread(path: string): Promise<void> {
 
 test("a bus reports an unknown outcome for the event that it commits after its file is removed", async (bus, path) => {
   // After a pause, the bus would check its files before the commit.
-  using _frozen = replaceMethod(realTime, "now", () => 0);
+  using _frozen = steppedClock(0);
   await bus.publish("a", "1");
   Deno.removeSync(path);
   await assert.rejects(bus.publish("a", "2"), { code: "unknown-outcome", message: /files were removed or replaced/ });

@@ -5,7 +5,7 @@ import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
 import { moveBus } from "../../../lib/backends/store/move/move.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
-import { hurryLockWaits } from "../../support/lock_waits.ts";
+import { steppedClock } from "../../support/turns.ts";
 import { WatchedDisk } from "../store/watched_disk.ts";
 import { testOnDatabase as test } from "./database.ts";
 
@@ -24,7 +24,7 @@ test("a move syncs each commit of the new bus", async (bus, path) => {
 test("a move neither reads a bus nor counts it as fenced while that is open", async (bus, path) => {
   await bus.publish("a", "1");
   using origin = await openDatabaseOrigin("old", path);
-  using _impatience = hurryLockWaits();
+  using _impatience = steppedClock(200);
   await assert.rejects(origin.open(), IN_USE);
   await assert.rejects(origin.fence("sqlite:new.db"), IN_USE);
   await assert.rejects(bus.ping(), /it has moved to sqlite:new.db/);
@@ -38,7 +38,7 @@ test("a move does not claim a bus that is open, or that was used after the check
   await using target = new DatabaseTarget(path, PRIVATE_FILE);
   assert.equal(await target.readState(identity), "new");
   {
-    using _impatience = hurryLockWaits();
+    using _impatience = steppedClock(200);
     await assert.rejects(target.claim(identity), IN_USE);
   }
   await bus.publish("a", "1");

@@ -40,16 +40,22 @@ test(
 );
 
 for (const fault of ["insertion", "full disk"] as const) {
-  test(`a batch is stored once when a fault of the kind "${fault}" undoes its first transaction`, async (bus, path) => {
-    await bus.publishBatch([createEvent("p0")]);
-    using disk = new WatchedDisk();
-    disk.plan(fault, [true]);
-    const batch = [createEvent("p1"), createEvent("p2", { key: "k" })];
-    const results = await bus.publishBatch(batch);
-    await using other = new SqliteBus(path);
-    assert.deepEqual(await other.publishBatch(batch), results);
-    assert.deepEqual(await readTexts(bus), ["p0", "p1", "p2"]);
-  });
+  test(
+    `a batch that is refused for a fault of the kind "${fault}" is stored once by its retries`,
+    async (bus, path) => {
+      await bus.publishBatch([createEvent("p0")]);
+      const batch = [createEvent("p1"), createEvent("p2", { key: "k" })];
+      using disk = new WatchedDisk();
+      // The bus makes room, and tries once more.
+      disk.plan(fault, [true, true]);
+      assert((await bus.publishBatch(batch)).every((result) => result instanceof Error));
+      await bus.publish("a", "between");
+      const results = await bus.publishBatch(batch);
+      await using other = new SqliteBus(path);
+      assert.deepEqual(await other.publishBatch(batch), results);
+      assert.deepEqual(await readTexts(bus), ["p0", "between", "p1", "p2"]);
+    },
+  );
 }
 
 test("prune frees the key of days together with its event", async (bus) => {

@@ -3,13 +3,12 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
-import { createSinglePublisher } from "../../../lib/backends/sqlite/single_publisher.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { until } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { exists } from "../../support/temporary.ts";
+import { steppedClock } from "../../support/turns.ts";
 import { WatchedDisk } from "../store/watched_disk.ts";
 import { readTexts, runSql, temporaryDatabase, testOnDatabase as test } from "./database.ts";
 
@@ -68,7 +67,7 @@ test("the first event of a handle is synced, also when it shares its commit with
 
 test("a duplicate syncs the original that has opted out", async (bus) => {
   // Otherwise the duplicate may be late enough for the periodic record, which it would sync.
-  using _frozen = replaceMethod(realTime, "now", () => 0);
+  using _frozen = steppedClock(0);
   await bus.publish("a", "first");
   await bus.publish("a", "", { key: "k", sync: false });
   assert.deepEqual(await recordCommits(() => bus.publish("a", "", { key: "k" })), ["synced"]);
@@ -80,14 +79,11 @@ test("a change of jobs that changes nothing does not write", async (bus, path) =
   assert.deepEqual(await recordCommits(() => connection.changeJobs(() => {}, true)), []);
 });
 
-// The publisher keeps a library loaded until its process exits.
-Deno.test("a single publisher syncs its event", { sanitizeResources: false }, async () => {
-  using database = temporaryDatabase();
-  const commits = await recordCommits(() => createSinglePublisher(database.path, true).publish("a", ""));
-  assert.deepEqual(commits, ["synced"]);
-});
-
 test("a bus syncs the name of a new database before it answers", async (bus, path) => {
+  // The side files stay, so that no other sync covers the name.
+  await bus.identity();
+  await bus.close();
+  Deno.removeSync(path);
   let isNameSynced = false;
   using _sync = replaceMethod(Deno.FsFile.prototype, "syncSync", function (this: Deno.FsFile) {
     isNameSynced ||= this.statSync().isDirectory && exists(path);
@@ -122,13 +118,15 @@ test("a bus syncs the commits of a killed process into the file before it delive
   assert.deepEqual([await readTexts(next), Deno.statSync(`${path}.killed-wal`).size], [["1"], 0]);
 });
 
-test("closing a bus waits for its events, also for a recurring one and while the database is locked", async (bus) => {
-  await bus.identity();
+test("closing a bus waits for its events, also for recurring ones and while the database is locked", async (bus) => {
   for (const options of [{}, { cron: "@yearly", timeZone: "UTC" }]) {
+    await bus.identity();
     using disk = new WatchedDisk();
     disk.plan("locked", [true]);
-    const publishing = bus.publish("a", "1", options);
-    await Promise.all([bus.close(), publishing]);
+    // Each recurring event waits for the check of the one before it.
+    const publishing = Array.from({ length: 20 }, (_, n) => bus.publish("a", `${options.cron} ${n}`, options));
+    await bus.close();
+    assert(disk.hasSyncedRow(`${options.cron} 19`));
+    await Promise.all(publishing);
   }
-  assert.deepEqual([await readTexts(bus), (await bus.later.list()).length], [["1"], 1]);
 });

@@ -5,11 +5,12 @@ import { DirectoryOrigin } from "../../../lib/backends/directory/move_origin.ts"
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
 import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
+import { awaitUnused } from "../../../lib/backends/store/move/exclusion.ts";
 import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
-import { hurryLockWaits } from "../../support/lock_waits.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { steppedClock } from "../../support/turns.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 
 /** Moves a bus into a SQLite bus, as `ollie move` does. */
@@ -208,20 +209,18 @@ Deno.test("the old bus stays usable when a move cannot claim the new one", async
   await use(from, (bus) => bus.publish("a", "2"));
 });
 
-Deno.test("a move refuses a directory that another move or a publisher has open", async () => {
+Deno.test("a move refuses a directory that another move has open", async () => {
   using directory = temporaryDirectory();
-  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
-  await use(from, (bus) => read(bus, ">", { from: "start" }).then(() => bus.publish("a", "1")));
-  const refusal = { code: "conflict", message: /^cannot use .* for a move/ };
-  {
-    using _otherMove = new DirectoryOrigin(from);
-    await assert.rejects(move(from, to), refusal);
-  }
-  await use(from, async (bus) => {
-    await bus.publish("a", "2", { key: "k" });
-    using _impatience = hurryLockWaits();
-    await assert.rejects(move(from, to), refusal);
-  });
+  const from = `${directory.path}/old`;
+  await use(from, (bus) => bus.publish("a", "1"));
+  using _otherMove = new DirectoryOrigin(from);
+  await assert.rejects(move(from, `sqlite:${directory.path}/new.db`), /cannot use .* for a move/);
+});
+
+Deno.test("a move refuses a bus while any one of its databases is open", async () => {
+  using _impatience = steppedClock(200);
+  const files = { name: "old", paths: ["unused", "used"], isUnused: (path: string) => path === "unused" };
+  await assert.rejects(awaitUnused(files), /cannot use old for a move/);
 });
 
 Deno.test("a move keeps the files that another program has put into tmp/", async () => {

@@ -75,9 +75,10 @@ for (const scheme of ["dir", "sqlite"]) {
   test("a bus that is closed at once does not start its retention", async (address) => {
     await using bus = await openRawBus(address);
     await bus.publish("a", "kept");
-    const closed = await openRawBus(address, { retention: { keep: 0 } });
+    const logged: string[] = [];
+    const closed = await openRawBus(address, { retention: { keep: 0 }, log: (line) => logged.push(line) });
     await closed.close();
-    assert.deepEqual(await storedTexts(bus), ["kept"]);
+    assert.deepEqual([await storedTexts(bus), logged], [["kept"], []]);
   });
 
   test("a read of stored events publishes a due event, even if it is cancelled at once", async (address) => {

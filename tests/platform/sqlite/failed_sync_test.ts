@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { FailureMarker, recoverFromFailedSync } from "../../../lib/platform/sqlite/failed_sync.ts";
 import { FileLock } from "../../../lib/platform/sqlite/file_lock.ts";
 import { DatabaseInUseError } from "../../../lib/platform/sqlite/unusable_database.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { replaceMethod } from "../../support/replace.ts";
+import { skipTime } from "../../support/turns.ts";
 import { NumberDatabase, readNumbers } from "./database.ts";
 
 /** Returns a connection's view of a marker, after its first check. */
@@ -49,11 +49,11 @@ Deno.test("a connection finds a marker that has replaced the one which it has op
   using marker = watchMarker(database.marker);
   Deno.removeSync(database.marker);
   Deno.writeTextFileSync(database.marker, "x");
-  using _later = replaceMethod(realTime, "now", () => Infinity);
+  skipTime(1000);
   assert(marker.isSet);
 });
 
-Deno.test("a recovery syncs a copy of the WAL and of the file, each before its name, and then clears the marker", () => {
+Deno.test("a recovery syncs copies of the WAL and the file, each before its name, and then clears the marker", () => {
   using database = createStoppedDatabase();
   const { directory, path, marker } = database;
   const steps: string[] = [];
