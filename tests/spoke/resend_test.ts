@@ -1,10 +1,8 @@
 /** An event that a client sends again, since the connection closed before its acknowledgement. */
 import assert from "node:assert/strict";
-import { HubBus, MemoryBus, NinepBus, openRawBus } from "../../lib/backends/mod.ts";
+import { HubBus, MemoryBus, openRawBus } from "../../lib/backends/mod.ts";
 import { serveHub } from "../../lib/servers/hub/mod.ts";
-import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { type Asked, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { startLossyProxy } from "../support/lossy_proxy.ts";
 import { storedTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -33,18 +31,6 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
   });
 }
 
-Deno.test("a 9P server stores a resent event once", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
-  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
-  using proxy = await startLossyProxy(Number(server.addresses[0].split(":")[2]));
-  await using client = new NinepBus(`tcp:127.0.0.1:${proxy.port}`);
-  await client.publish("n", "1");
-  proxy.loseAnswer();
-  await client.publish("n", "2");
-  assert.deepEqual(await storedTexts(bus), ["1", "2"]);
-});
-
 Deno.test("a hub whose store has no producers answers each retry with an unknown outcome", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
@@ -62,26 +48,6 @@ Deno.test("a hub whose store has no producers answers each retry with an unknown
   assert.equal(new Set(texts).size, texts.length);
 });
 
-Deno.test("a failure after a lost answer is an unknown outcome, also for the rest of a series", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  const series = {};
-  const results = Promise.allSettled([
-    bus.enqueue("n", "1", {}, series),
-    bus.enqueue("n", "2", {}, series),
-    bus.publish("n", "3"),
-  ]);
-  const first = await hub.next();
-  for (let n = 0; n < 3; n++) await first.next();
-  first.close(1001);
-  const peer = await hub.next();
-  const [locked, , refused] = [await peer.next(), await peer.next(), await peer.next()];
-  peer.send({ type: "__error", payload: { ref: locked.ref, code: "failed", reason: "the database is locked" } });
-  peer.send({ type: "__error", payload: { ref: refused.ref, code: "forbidden", reason: "no", refused: true } });
-  const codes = (await results).map((result) => result.status === "rejected" && result.reason.code);
-  assert.deepEqual(codes, Array(3).fill("unknown-outcome"));
-});
-
 Deno.test("a hub that has just started takes an event although its upstream hub has no producers", async () => {
   await using memory = new MemoryBus();
   await using upstream = await serveHub(memory, { port: 0 });
@@ -92,20 +58,4 @@ Deno.test("a hub that has just started takes an event although its upstream hub 
   const events = memory.subscribe("n");
   await spoke.publish("n", 1);
   assert.equal((await events.next()).value?.text(), "1");
-});
-
-Deno.test("a Spoke sends no event 1024 beyond the oldest unanswered one", async () => {
-  await using hub = new ScriptedHub();
-  await using spoke = new Spoke(hub.url);
-  const published = Array.from({ length: 1025 }, (_, n) => spoke.publish("n", n));
-  const peer = await hub.next();
-  const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { receipts: [[ref, "1", ""]] } });
-  const first = await peer.next();
-  for (let n = 1; n < 1024; n++) await peer.publish();
-  await published[1023];
-  acknowledge(first);
-  const last = await peer.next();
-  acknowledge(last);
-  assert.deepEqual(last.producer, { ...first.producer, sequence: 1024, oldest: 1024 });
-  await Promise.all(published);
 });

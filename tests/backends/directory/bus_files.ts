@@ -91,3 +91,13 @@ export function countListings(directory?: string): Disposable & { readonly count
   };
   return listings;
 }
+
+/** Fails each rename into `events/`, or to one name there, as a full disk does. */
+export function refuseRenames(name = ""): Disposable {
+  const { renameSync } = Deno;
+  Deno.renameSync = (from, to) => {
+    if (String(to).includes(`/events/${name}`)) throw new Error("No space left on device (os error 28)");
+    renameSync(from, to);
+  };
+  return { [Symbol.dispose]: () => void (Deno.renameSync = renameSync) };
+}

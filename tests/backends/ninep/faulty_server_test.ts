@@ -1,8 +1,10 @@
-/** The 9P client against a server that breaks the protocol. */
+/** The 9P client against a server that breaks the protocol, or fails. */
 import assert from "node:assert/strict";
+import { NinepBus } from "../../../lib/backends/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { parseEventRecord } from "../../../lib/backends/ninep/record.ts";
 import { decodeMessage } from "../../../lib/protocols/ninep/codec.ts";
+import { ServerEndingError } from "../../../lib/protocols/ninep/error.ts";
 import { FrameReader, FrameWriter } from "../../../lib/protocols/ninep/frames.ts";
 import type { Message } from "../../../lib/protocols/ninep/message.ts";
 import { within } from "../../support/deadline.ts";
@@ -29,7 +31,11 @@ function answerCorrectly(request: Message): Message {
 }
 
 async function serveOneClient(listener: Deno.Listener, answer: (request: Message) => Message): Promise<void> {
-  using connection = await listener.accept();
+  await serve(await listener.accept(), answer);
+}
+
+async function serve(accepted: Deno.Conn, answer: (request: Message) => Message): Promise<void> {
+  using connection = accepted;
   const input = new FrameReader(connection, MSIZE);
   const output = new FrameWriter(connection, () => {});
   while (await input.fill().catch(() => false)) {
@@ -71,4 +77,47 @@ Deno.test("a bus rejects an event whose payload is not base64", () => {
     () => parseEventRecord(new TextEncoder().encode(line), "tcp:a:1"),
     /tcp:a:1 sent a payload that is not/,
   );
+});
+
+/** Returns the answers of a server whose reads and writes fail. */
+function answerWithError(ename: string): (request: Message) => Message {
+  return (request) => {
+    const { type, tag } = request;
+    if (type === "Tflush") return { type: "Rflush", tag };
+    return type === "Twrite" || type === "Tread" ? { type: "Rerror", tag, ename } : answerCorrectly(request);
+  };
+}
+
+for (const [attempt, code] of [["its first attempt", "overloaded"], ["a retry", "unknown-outcome"]]) {
+  Deno.test(`a publisher reports ${code} when the server refuses ${attempt}`, async () => {
+    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    await using bus = new NinepBus(`tcp:127.0.0.1:${listener.addr.port}`);
+    const failing = assert.rejects(bus.publish("n", ""), { code }).finally(() => bus.close());
+    const connections: Deno.Conn[] = [];
+    const serving: Promise<void>[] = [];
+    const earlierErrors = attempt === "a retry" ? [new ServerEndingError().message] : [];
+    for (const ename of [...earlierErrors, "[overloaded] the bus is busy"]) {
+      const connection = await listener.accept();
+      connections.push(connection);
+      serving.push(serve(connection, answerWithError(ename)));
+    }
+    await failing;
+    // A server that is ending closes its connection itself.
+    await connections[0].closeWrite().catch(() => {});
+    await within(Promise.all(serving), "the end of the connections");
+  });
+}
+
+Deno.test("a publisher opens its file again when the server has refused that before", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  await using bus = new NinepBus(`tcp:127.0.0.1:${listener.addr.port}`);
+  const refusals = ["first", "second"];
+  const serving = serveOneClient(listener, (request) => {
+    if (request.type !== "Topen") return answerCorrectly(request);
+    return { type: "Rerror", tag: request.tag, ename: refusals.shift() ?? "" };
+  });
+  await assert.rejects(bus.publish("n", ""), /first/);
+  await assert.rejects(bus.publish("n", ""), /second/);
+  await bus.close();
+  await within(serving, "the end of the connection");
 });

@@ -2,6 +2,7 @@ import {
   DirectoryBus,
   MemoryBus,
   NinepBus,
+  openRawBus,
   type RawPublishOptions,
   type RawSubscribeOptions,
 } from "../../../lib/backends/mod.ts";
@@ -10,7 +11,8 @@ import { BusError, FilterError, SlowConsumerError, TopicError, UnreadableEventEr
 import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
 import { serve } from "../../servers/ninep/transcript.ts";
 import { until, within } from "../../support/deadline.ts";
-import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
+import { startLossyProxy } from "../../support/lossy_proxy.ts";
+import { REJECT_ON_LOSS, storedTexts, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -157,6 +159,20 @@ Deno.test("the event after a refused one gets its own id", async () => {
     await assert.rejects(bus.publish("n", "x"), /the disk is full/);
     assert.equal((await bus.publish("n", "x")).id, `${i}`);
   }
+});
+
+Deno.test("a 9P server stores a resent event once", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
+  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  using proxy = await startLossyProxy(Number(server.addresses[0].split(":")[2]));
+  await using client = new NinepBus(`tcp:127.0.0.1:${proxy.port}`);
+  await client.publish("n", "1");
+  proxy.loseAnswer();
+  await client.publish("n", "2");
+  assert.deepEqual(await storedTexts(bus), ["1", "2"]);
+  await client.publish("n", "3", { key: "k" });
+  assert((await client.publish("n", "3", { key: "k" })).duplicate);
 });
 
 Deno.test("a server that stops while events are published causes no unhandled rejection", async () => {

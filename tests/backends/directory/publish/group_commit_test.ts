@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
-import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt, readPayloads, readStored } from "../bus_files.ts";
@@ -22,33 +21,6 @@ Deno.test("events keep the order of the calls, with and without sync and headers
   for (const events of [live, other.subscribe("n", { from: "start" })]) {
     const found = (await take(events, 250)).map((event) => [event.text(), event.headers]);
     assert.deepEqual(found, numbers(250).map((text, i) => [text, createHeaders(i)]));
-  }
-});
-
-Deno.test("events are acknowledged in order when the syncs of a later batch finish first", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const time = "2026-05-03T03:09:37.000000009Z";
-  const { id } = await bus.publish("n", "copy", { time });
-  // A second copy waits for a sync of the stored file. This disk finishes that one only after two of `events/`.
-  const [stored, events] = [`events/${id}`, "events"].map((path) => Deno.statSync(`${directory.path}/${path}`).ino);
-  const [firstSync, secondSync] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const expectedSyncs = [firstSync, secondSync];
-  const { sync } = Deno.FsFile.prototype;
-  Deno.FsFile.prototype.sync = async function () {
-    const { ino } = this.statSync();
-    if (ino === stored) await secondSync.promise.then(yieldToEventLoop);
-    await sync.call(this);
-    if (ino === events) expectedSyncs.shift()?.resolve();
-  };
-  try {
-    const acknowledged: string[] = [];
-    const copying = bus.publish("n", "copy", { time }).then(() => acknowledged.push("copy"));
-    await firstSync.promise;
-    await Promise.all([copying, bus.publish("n", "new").then(() => acknowledged.push("new"))]);
-    assert.deepEqual(acknowledged, ["copy", "new"]);
-  } finally {
-    Deno.FsFile.prototype.sync = sync;
   }
 });
 

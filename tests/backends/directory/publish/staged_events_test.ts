@@ -11,7 +11,7 @@ import { takeTexts } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
-import { listNames, readPayloads } from "../bus_files.ts";
+import { listNames, readPayloads, refuseRenames } from "../bus_files.ts";
 
 /** Publishes a batch with a plain event between two keys, as a process that is killed before its renames. */
 async function stageEvents(path: string): Promise<void> {
@@ -45,16 +45,6 @@ for (
     await finish(bus, path);
     assert.deepEqual(readPayloads(path), [..."0123"]);
   });
-}
-
-/** Fails each rename into `events/`, or to one name there, as a full disk does. */
-function refuseRenames(name = ""): Disposable {
-  const { renameSync } = Deno;
-  Deno.renameSync = (from, to) => {
-    if (String(to).includes(`/events/${name}`)) throw new Error("No space left on device (os error 28)");
-    renameSync(from, to);
-  };
-  return { [Symbol.dispose]: () => void (Deno.renameSync = renameSync) };
 }
 
 for (

@@ -1,0 +1,66 @@
+/** What prune leaves for the sake of the work groups and the ledger. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
+import { awaitReady } from "../../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { listNames, make, nameAt, refuseRenames, toEventKey } from "../bus_files.ts";
+
+function damageDatabase(path: string): void {
+  Deno.removeSync(`${path}/work`, { recursive: true });
+  Deno.mkdirSync(`${path}/work`);
+  Deno.writeTextFileSync(`${path}/work/groups.db`, "x".repeat(4096));
+}
+
+for (const ledger of ["lists it", "cannot be read"]) {
+  Deno.test(`prune keeps an old event in tmp/ when the ledger ${ledger}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    const name = nameAt(0);
+    using _ = refuseRenames();
+    {
+      await using bus = new DirectoryBus(path);
+      await assert.rejects(bus.publish("n", "", { key: "k", time: toEventKey(name).time }), {
+        code: "unknown-outcome",
+      });
+    }
+    Deno.utimeSync(`${path}/tmp/${name}`, 1, 1);
+    if (ledger === "cannot be read") damageDatabase(path);
+    await pruneDirectory(path, {}).catch(() => {});
+    assert(exists(`${path}/tmp/${name}`));
+  });
+}
+
+Deno.test("prune removes no event when it cannot read the work groups", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [nameAt(0)]);
+  Deno.mkdirSync(`${path}/work`);
+  damageDatabase(path);
+  await assert.rejects(pruneDirectory(path, { keep: 0 }), /cannot read its work groups/);
+  assert.deepEqual(listNames(path), [nameAt(0)]);
+});
+
+Deno.test("prune releases the key of an event only when the event is gone, and never in a dry run", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const publish = () => bus.publish("n", "", { key: "k", deduplicationWindow: "days" });
+  const { id } = await publish();
+  await bus.prune({});
+  assert((await publish()).duplicate);
+  Deno.removeSync(`${path}/events/${id}`);
+  await bus.prune({ dryRun: true });
+  assert((await publish()).duplicate);
+});
+
+Deno.test("prune records an expired event as a job when it removes it together with another event", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await (await awaitReady(bus.work("g", "n"))).return();
+  const { id } = await bus.publish("n", "", { ttlMs: 1000, time: formatTime(systemClock() - 60_000_000_000n) });
+  await bus.publish("other", "");
+  await bus.prune({ keep: 0 });
+  assert.deepEqual([listNames(directory.path), (await bus.groups.job("g", id))?.state], [[], "expired"]);
+});

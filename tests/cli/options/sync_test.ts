@@ -1,0 +1,75 @@
+/** Each subcommand that writes to a store syncs, unless it has `--no-sync`. */
+import assert from "node:assert/strict";
+import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { findBackend } from "../../../lib/backends/registry.ts";
+import { parseSync } from "../../../lib/cli/options/sync.ts";
+import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { IS_COMPILED, OLLIE, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Starts ollie with `sync_spy.ts`, which the import map would refuse. */
+function startWithSpy(...args: string[]): Running {
+  const [deno, run, ...rest] = OLLIE.filter((arg) => !arg.startsWith("--import-map"));
+  return new Running([deno, run, `--preload=${import.meta.resolve("./sync_spy.ts")}`, ...rest, ...args]);
+}
+
+/** Runs ollie with one line of input, and returns the lines of the spy. */
+async function runWithSpy(...args: string[]): Promise<string[]> {
+  await using running = startWithSpy(...args);
+  await running.write("line\n");
+  await running.closeInput();
+  assert.equal((await running.status).code, 0);
+  return await running.stdout.rest();
+}
+
+/** Defines a test with a temporary directory. The executable takes no preload. */
+function test(name: string, run: (path: string) => Promise<void>): void {
+  Deno.test(name, { ignore: IS_COMPILED }, async () => {
+    using directory = temporaryDirectory();
+    await run(directory.path);
+  });
+}
+
+Deno.test("--no-sync turns the syncs of a store off", () => {
+  assert.equal(parseSync({ "no-sync": true }, findBackend("sqlite:bus.db")), false);
+});
+
+test("ollie pub syncs an event in a directory", async (path) => {
+  assert.deepEqual(await runWithSpy("pub", path, "n"), ["synced event"]);
+});
+
+for (const options of [[], ["--lines"]]) {
+  test(`${["ollie pub", ...options].join(" ")} syncs an event in a SQLite bus`, async (path) => {
+    {
+      await using bus = new SqliteBus(`${path}/bus.db`);
+      await bus.publish("earlier", "");
+    }
+    assert.equal((await runWithSpy("pub", ...options, `sqlite:${path}/bus.db`, "n")).at(-1), "synced commit");
+  });
+}
+
+test("ollie work syncs the end of each job", async (path) => {
+  const names = [1, 2, 3, 4, 5].map((time) => nameAt(time));
+  make(path, names);
+  const lines = await runWithSpy("work", "-g", "g", "--drain", path, "--", "true");
+  assert(lines.filter((line) => line === "synced commit").length >= names.length, lines.join());
+});
+
+test("ollie link syncs a copy", async (path) => {
+  make(`${path}/from`, [nameAt(1)]);
+  await using copies = new DirectoryBus(`${path}/to`);
+  await using link = startWithSpy("link", "--cursor", `${path}/cursor`, `${path}/from`, `${path}/to`);
+  await copies.subscribe("n", { from: "start" }).next();
+  link.signal("SIGTERM");
+  assert((await link.stdout.rest()).includes("synced event"));
+});
+
+test("ollie hub syncs the event of a client", async (path) => {
+  await using hub = startWithSpy("hub", "--listen", "127.0.0.1:0", path);
+  {
+    await using client = new HubBus(await hub.listening());
+    await client.publish("n", "");
+  }
+  hub.signal("SIGKILL");
+  assert((await hub.stdout.rest()).includes("synced event"));
+});
