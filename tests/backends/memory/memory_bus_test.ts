@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { BusError, FilterError, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { takeTexts } from "../../support/reading.ts";
+import { awaitReady, takeTexts } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 
 Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
   let now = 1_777_777_777_123_456_789n;
@@ -166,4 +168,31 @@ Deno.test("no subscriber counts as caught up while it has yet to be woken for an
   assert(!subscriptions.some(({ caughtUp }) => caughtUp));
   await published;
   assert((await Promise.all(received)).every(({ value }) => value?.text() === "red"));
+});
+
+Deno.test("a bus keeps no delayed event that it refuses for its size", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 2000 });
+  await assert.rejects(bus.publish("a", "x".repeat(100_000), { due: "2999-01-01T00:00:00Z" }), { code: "overloaded" });
+  assert.deepEqual(await bus.later.list(), []);
+});
+
+Deno.test("a bus that is closed refuses a delayed event", async () => {
+  const bus = new MemoryBus();
+  await bus.close();
+  await assert.rejects(bus.publish("a", "", { due: "2999-01-01T00:00:00Z" }), { code: "closed" });
+});
+
+Deno.test("a work group keeps no part of a change that fails", async () => {
+  await using bus = new MemoryBus();
+  await (await awaitReady(bus.work("g", "n"))).return();
+  {
+    const { run } = Sqlite.prototype;
+    using _ = replaceMethod(Sqlite.prototype, "run", function (this: Sqlite, statement, ...values) {
+      const changes = run.call(this, statement, ...values);
+      if (statement.includes("paused")) throw new Error("out of memory");
+      return changes;
+    });
+    await assert.rejects(bus.groups.pause("g"), /out of memory/);
+  }
+  assert(!(await bus.groups.list())[0].paused);
 });

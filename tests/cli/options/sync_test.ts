@@ -1,10 +1,12 @@
 /** Each subcommand that writes to a store syncs, unless it has `--no-sync`. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { findBackend } from "../../../lib/backends/registry.ts";
 import { parseSync } from "../../../lib/cli/options/sync.ts";
-import { make, nameAt } from "../../backends/directory/bus_files.ts";
-import { IS_COMPILED, OLLIE, Running } from "../../support/ollie.ts";
+import { listNames, make, nameAt } from "../../backends/directory/bus_files.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { IS_COMPILED, OLLIE, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Starts ollie with `sync_spy.ts`, which the import map would refuse. */
@@ -73,3 +75,18 @@ test("ollie hub syncs the event of a client", async (path) => {
   hub.signal("SIGKILL");
   assert((await hub.stdout.rest()).includes("synced event"));
 });
+
+Deno.test(
+  needsLinux("GNU sync", "the shell function ollie_pub syncs an event before its rename, and then its name"),
+  async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    for (const name of ["bin", "tmp", "events"]) Deno.mkdirSync(`${path}/${name}`);
+    Deno.writeTextFileSync(`${path}/bin/sync`, '#!/bin/sh\necho "$2:" $(ls "$BUS/events")\n', { mode: 0o755 });
+    const source = fileURLToPath(import.meta.resolve("../../../lib/cli/commands/completions/ollie_pub.sh"));
+    const script = 'umask 022; PATH=$BUS/bin:$PATH; . "$SOURCE"; ollie_pub -d 1 "$BUS" n';
+    const { stdout } = await shell(script, { env: { BUS: path, SOURCE: source } });
+    const [name] = listNames(path);
+    assert.equal(stdout, `${path}/tmp/${name}:\n${path}/events: ${name}\n`);
+  },
+);

@@ -44,3 +44,8 @@ Deno.test("a hub without deduplication takes a webhook, but refuses an Idempoten
   assert.match(await post({ "webhook-id": "1", "x-github-delivery": "1" }), /^\{"id"/);
   assert.match(await post({ "idempotency-key": "1" }), /the bus has no deduplication/);
 });
+
+Deno.test("a bus that cannot sync refuses an event that asks for it", async () => {
+  await using bus = new MemoryBus();
+  await assert.rejects(bus.publish("n", "", { sync: true }), { code: "unsupported" });
+});

@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, openRawBus, type RawBus, type RawEvent } from "../../../lib/backends/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError, link, RefusedEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { take, takeTexts } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -242,6 +244,98 @@ function holdAnswers(bus: MemoryBus): () => void {
   bus.publish = (...event) => publish(...event).finally(() => promise);
   return resolve;
 }
+
+Deno.test("a link moves its cursor only when the target has answered", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(directory.path);
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const answer = holdAnswers(b);
+  for (const payload of ["1", "2"]) await a.publish("n", payload);
+  const saved: string[] = [];
+  const running = await link(a, b, { cursor: { load: () => undefined, save: (text) => void saved.push(text) } });
+  await take(copies, 2);
+  assert.equal(saved.length, 1);
+  answer();
+  await running.close();
+  assert.equal(JSON.parse(saved.at(-1) ?? "")[0].number, 2);
+});
+
+/** Lets each timeout of a link expire at once. */
+function skipTimeouts(): Disposable {
+  const { setTimeout } = realTime;
+  return replaceMethod(realTime, "setTimeout", (callback) => setTimeout(callback, 0));
+}
+
+Deno.test("a link without a cursor fails when it ends before the target has answered", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  holdAnswers(b);
+  const running = await link(a, b, { log() {} });
+  await a.publish("n", "1");
+  await take(copies, 1);
+  using _ = skipTimeouts();
+  await Promise.all([a.close(), assert.rejects(running.finished, /may have lost 1 unacknowledged event;/)]);
+});
+
+Deno.test("a link keeps its cursor open for the events in flight when its source fails", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(directory.path);
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const answer = holdAnswers(b);
+  await a.publish("n", "1");
+  const { subscribe } = a;
+  a.subscribe = (...request) => {
+    a.subscribe = subscribe;
+    const subscription = a.subscribe(...request);
+    const { next } = subscription;
+    subscription.next = () => {
+      subscription.next = () => Promise.reject(new BusError("unavailable", "it is away"));
+      return next.call(subscription);
+    };
+    return subscription;
+  };
+  using _ = skipTimeouts();
+  await using _running = await link(a, b, { cursor: `${directory.path}/cursor`, log() {} });
+  await take(copies, 1);
+  // Enough turns for the backoff and the drain to time out.
+  for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setTimeout(resolve));
+  answer();
+  await a.publish("n", "2");
+  assert.deepEqual(await takeTexts(copies, 1), ["2"]);
+});
+
+Deno.test("two links copy an event once to a bus that dates its copies anew", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  {
+    await using _one = await linked(a, b);
+    await using _other = await linked(a, b);
+    await a.publish("n", "1");
+  }
+  await b.publish("n", "last");
+  assert.deepEqual(await takeTexts(copies, 2), ["1", "last"]);
+});
+
+Deno.test("a link publishes no event after an earlier one has failed while it asked for an identity", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  await using running = await linked(a, b);
+  const identity = await b.identity();
+  let calls = 0;
+  b.identity = async () => {
+    const call = ++calls;
+    await until("the turn of the call", () => call === 1 ? calls > 1 : running.log.length > 0);
+    if (call === 1) throw new BusError("unavailable", "it is away");
+    return identity;
+  };
+  for (const payload of ["1", "2"]) await a.publish("n", payload);
+  assert.deepEqual(await takeTexts(copies, 2), ["1", "2"]);
+});
 
 Deno.test("a link without a cursor copies its backlog when it closes", async () => {
   await using a = new MemoryBus();

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
+import { RawJob } from "../../../lib/core/work/job.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError, type Job, type OpenedBus } from "../../../mod.ts";
@@ -157,6 +158,15 @@ test("the answer that a handler gives itself stands, and a requester learns of a
   await assert.rejects(bus.request("n", "x"), /failed: no such user$/);
 });
 
+test("a job that its handler has acknowledged stays done when its result cannot be sent", async (bus, store) => {
+  await using worker = bus.work("g", "n", (job) => job.ack().then(() => 1n), { reply: true, onError() {} });
+  const { id } = await bus.publish("n", "x", { headers: { "reply-to": "answers" } });
+  await worker.drain();
+  worker.close();
+  await worker.closed;
+  assert.equal((await store.groups.job("g", id))?.state, "done");
+});
+
 test("a result that cannot be sent fails its job and the request", async (bus) => {
   const errors: unknown[] = [];
   await using worker = bus.work("g", "n", () => 1n, {
@@ -248,6 +258,17 @@ test("a proxy that leaves returns its jobs without counting the attempt", async 
   assert.equal((await store.groups.jobs("g"))[0].failures, 0);
 });
 
+Deno.test("a worker that closes waits for its last answer, and fails if the group cannot record that", async () => {
+  await using store = await openStore();
+  await store.publish("n", "x");
+  using _ = replaceMethod(RawJob.prototype, "perform", async () => {
+    await new Promise((resolve) => setTimeout(resolve));
+    throw new Error("the disk is full");
+  });
+  const worker = wrapBus(store).work("g", "n", () => void worker.close().catch(() => {}));
+  await assert.rejects(worker.closed, /the disk is full/);
+});
+
 Deno.test("a worker goes on after it has lost a job with its connection", async () => {
   await using store = await openStore();
   await using hub = await serveHub(store, { port: 0, dashboard: false });
@@ -260,7 +281,14 @@ Deno.test("a worker goes on after it has lost a job with its connection", async 
     return "first";
   }, { reply: true, backoffMs: [1, 1] });
   await worker.ready;
+  const { perform } = RawJob.prototype;
+  const answered = new Set<number>();
+  using _ = replaceMethod(RawJob.prototype, "perform", function (this: RawJob, action) {
+    if (action.type !== "log" && this.signal.aborted) answered.add(this.attempt);
+    return perform.call(this, action);
+  });
   assert.equal((await store.request("n", "x")).text(), "second");
+  assert.deepEqual([...answered], [], "a lost job gets no answer");
 });
 
 test("each handler begins in the async context of the call of work", async (bus) => {

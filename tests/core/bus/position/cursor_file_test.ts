@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import type { EventRecord, PositionRecord } from "../../../../lib/core/bus/position/cursor.ts";
 import { CursorFile } from "../../../../lib/core/bus/position/cursor_file.ts";
+import { caller } from "../../../../lib/platform/files/trust.ts";
 import { BusError } from "../../../../mod.ts";
+import { replaceSyncs } from "../../../support/disk_steps.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Returns the record of an event that was acknowledged out of order. */
@@ -203,4 +206,18 @@ Deno.test("a cursor stays whole when it could not be written for a while", async
   }
   using cursor = await CursorFile.open(path);
   assert.deepEqual(cursor.state.committed, at(count));
+});
+
+Deno.test("a confined cursor syncs a whole sector with its position before it shortens its file", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/cursor`;
+  await writeCursor(path);
+  Deno.writeTextFileSync(path, "x".repeat(1000), { append: true });
+  const synced: string[] = [];
+  using _syncs = replaceSyncs(directory.path, () => synced.push(Deno.readTextFileSync(path)));
+  using _confined = replaceMethod(caller, "isConfined", true);
+  using _cursor = await CursorFile.open(path);
+  const text = Deno.readTextFileSync(path);
+  assert.deepEqual([text.length, synced.length], [512, 1]);
+  assert(synced[0].startsWith(`${text}x`));
 });

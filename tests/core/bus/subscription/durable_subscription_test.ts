@@ -1,5 +1,6 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import {
   DirectoryBus,
   MemoryBus,
@@ -7,13 +8,14 @@ import {
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
-import { DurableSubscription } from "../../../../lib/core/bus/subscription/durable.ts";
+import { type DurableOptions, DurableSubscription } from "../../../../lib/core/bus/subscription/durable.ts";
 import { PullSubscription } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { BusError, type CursorStore, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { within } from "../../../support/deadline.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 /** A store in memory. */
@@ -258,6 +260,7 @@ Deno.test("an event is recorded once, and not after its subscription has been ca
   const [second] = await take(subscription, 1);
   assert.equal(saves, 1);
   await subscription.return();
+  assert((await subscription.next()).done);
   await assert.rejects(second.ack(), /^BusError: cannot acknowledge the event ".*": its subscription has ended/);
 });
 
@@ -275,6 +278,65 @@ Deno.test("a cancelled subscription has saved its cursor", async () => {
   await using next = bus.subscribe("n", { cursor: store });
   assert.deepEqual(await takeTexts(next, 1), ["2"]);
   await acknowledged;
+});
+
+/** Subscribes to a list of numbered events, which the test acknowledges. */
+function subscribeToList(count: number, options: DurableOptions): DurableSubscription {
+  const events = Array.from({ length: count }, (_, at) => numbered(at + 1));
+  return new DurableSubscription({ ack: "manual", ...options }, (from) => new ListSubscription(events, from));
+}
+
+Deno.test("a new cursor is ready only when its first position is saved", async () => {
+  const save = () => Promise.reject(new Error("the disk is full"));
+  await assert.rejects(subscribeToList(0, { cursor: { load: () => undefined, save } }).ready, /the disk is full/);
+});
+
+Deno.test("a store gets its next text only when it has saved the last one", async () => {
+  const steps: string[] = [];
+  const save = async () => {
+    steps.push("begin");
+    steps.push(await setImmediate("end"));
+  };
+  await using subscription = subscribeToList(2, { cursor: { load: () => undefined, save } });
+  const [first, second] = await take(subscription, 2);
+  await Promise.all([first.ack(), setImmediate().then(() => second.ack())]);
+  assert.match(steps.join(""), /^(beginend)+$/);
+});
+
+Deno.test("a second acknowledgement saves the cursor when the first has failed to", async () => {
+  const cursor = new TextStore();
+  await using subscription = subscribeToList(1, { cursor });
+  const [event] = await take(subscription, 1);
+  {
+    using _ = replaceMethod(cursor, "save", () => assert.fail("the disk is full"));
+    await assert.rejects(event.ack(), /the disk is full/);
+  }
+  await event.ack();
+  assert.deepEqual(await readList(cursor, [numbered(1)]), []);
+});
+
+Deno.test("an event can be acknowledged after the end of its subscription, until that has drained", async () => {
+  const cursor = new TextStore();
+  const subscription = subscribeToList(1, { cursor, until: "now", drain: () => event.ack() });
+  const [event]: RawEvent[] = await Array.fromAsync(subscription);
+  await subscription.return();
+  assert.deepEqual(await readList(cursor, [numbered(1)]), []);
+});
+
+Deno.test("a cursor leaves an event after its end time to the next run, also if an older one follows", async () => {
+  const cursor = new TextStore();
+  const events = [new RawEvent({ ...numbered(1), time: "2999-01-01T00:00:00.000000000Z" }), numbered(2)];
+  const options = { cursor, until: { before: "2026-06-01T00:00:00.000000000Z" } };
+  await Array.fromAsync(new DurableSubscription(options, (from) => new ListSubscription(events, from)));
+  assert.deepEqual(await readList(cursor, events), ["1"]);
+});
+
+Deno.test("a cursor moves its position past an event that an earlier run has acknowledged", async () => {
+  const cursor = new TextStore();
+  const events = [numbered(1), numbered(2)];
+  await readList(cursor, events, ["1"]);
+  await readList(cursor, events);
+  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "2", number: 2 }]);
 });
 
 Deno.test("a cursor forgets acknowledged events that were removed before they came again", async () => {
