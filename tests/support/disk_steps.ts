@@ -1,4 +1,4 @@
-/** Records in which order this process syncs, names and removes files, and commits. It can also delay or fail a sync. */
+/** Records the order of this process's syncs, renames, removals and commits, and delays or fails its syncs. */
 import assert from "node:assert/strict";
 import { relative } from "node:path";
 import { Sqlite } from "../../lib/platform/sqlite/sqlite.ts";

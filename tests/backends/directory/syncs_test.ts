@@ -7,7 +7,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { INDEX, make, nameAt, toEventKey } from "./bus_files.ts";
 import { moveEvent } from "./move_event.ts";
 
-Deno.test("a subscriber syncs a new index, the names of the events and its first number before it delivers", async () => {
+Deno.test("a subscriber syncs a new index, the events' names and its first number before it delivers", async () => {
   using directory = temporaryDirectory();
   make(directory.path, [nameAt(1)]);
   await using bus = new DirectoryBus(directory.path);
@@ -60,7 +60,8 @@ for (const [verb, lookUp] of Object.entries(LOOKUPS)) {
 for (
   const [busSync, sync, isSynced] of [[undefined, undefined, true], [false, undefined, false], [false, true, true]]
 ) {
-  Deno.test(`a worker with \`sync: ${sync}\` on a bus with \`sync: ${busSync}\` ${isSynced ? "syncs" : "does not sync"} the end of a job`, async () => {
+  const verb = isSynced ? "syncs" : "does not sync";
+  Deno.test(`a worker ${verb} the end of a job with sync: ${sync}, when its bus has ${busSync}`, async () => {
     using directory = temporaryDirectory();
     make(directory.path, [nameAt(1)]);
     await using bus = new DirectoryBus(directory.path, { sync: busSync });

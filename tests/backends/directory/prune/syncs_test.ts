@@ -1,4 +1,4 @@
-/** The order in which prune removes the parts of an event, so that neither a power cut nor a publisher meets half of one. */
+/** The order in which prune removes the parts of an event, so that a power cut leaves no incomplete one. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { assertOrder, failSyncs, recordSteps, replaceSyncs } from "../../../support/disk_steps.ts";
@@ -53,7 +53,7 @@ Deno.test("prune writes its record after the removal when the disk was full befo
 });
 
 for (const parent of ["tmp", "events"]) {
-  Deno.test(`prune keeps the sidecar files of a removed event when a link has copied it into ${parent}/ again`, async () => {
+  Deno.test(`prune keeps the sidecar files of an event that a link has copied into ${parent}/ again`, async () => {
     using directory = temporaryDirectory();
     const { path } = directory;
     await using bus = new DirectoryBus(path);
