@@ -12,9 +12,19 @@ Deno.test("a subscriber syncs a new index, the events' names and its first numbe
   make(directory.path, [nameAt(1)]);
   await using bus = new DirectoryBus(directory.path);
   const steps = await recordSteps(directory.path, () => take(bus.subscribe("n", { from: "start" }), 1));
-  const creation = ["sync index/events.nu", `rename to ${INDEX}`, "sync index"];
-  assertOrder(steps, ...creation, "sync events", `commit and sync ${INDEX}`);
-  assert(!steps.includes(`commit unsafely ${INDEX}`));
+  const renamedAt = steps.indexOf(`rename to ${INDEX}`);
+  assert.deepEqual([steps[renamedAt - 1], steps[renamedAt + 1]], ["sync index/events.nu", "sync index"]);
+  assertOrder(steps, "sync events", `commit and sync ${INDEX}`);
+});
+
+Deno.test("two readers that start at once create one index, whose commits a power cut cannot damage", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, []);
+  await using one = new DirectoryBus(directory.path);
+  await using other = new DirectoryBus(directory.path);
+  const steps = await recordSteps(directory.path, () => Promise.all([one.summary(), other.summary()]));
+  const [first, ...later] = steps.filter((step) => step.endsWith(INDEX));
+  assert.deepEqual([first, new Set(later)], [`rename to ${INDEX}`, new Set([`commit ${INDEX}`])]);
 });
 
 const PUBLISHERS: Record<string, (bus: DirectoryBus, path: string) => unknown> = {

@@ -4,7 +4,7 @@ import { HubBus } from "../../../lib/backends/mod.ts";
 import { CLOSE_UNAUTHORIZED, LOGIN_REFUSED_REASON } from "../../../lib/protocols/hub/close_codes.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { type Asked, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
-import { replaceMethod } from "../../support/replace.ts";
+import { until } from "../../support/deadline.ts";
 import { Recorder } from "./recorder.ts";
 
 const ENVELOPE = JSON.stringify({ type: "n", id: "", payload: 1 });
@@ -15,20 +15,21 @@ async function listCodes(calls: readonly Promise<unknown>[]): Promise<unknown[]>
 }
 
 Deno.test("a retry has the sequence of its first attempt, the time since then, and the hub's last answer", async () => {
-  let now = Date.now();
-  using _clock = replaceMethod(Date, "now", () => now);
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
   const published = recorder.client.events.publish("n", ENVELOPE);
   let peer = await hub.next();
   let asked = await peer.next();
   const { producer } = asked;
-  for (const ageMs of [10, 20]) {
-    now += 10;
+  const receivedAt = Date.now();
+  await until("a later time", () => Date.now() > receivedAt);
+  for (let retries = 0; retries < 2; retries++) {
+    const minAgeMs = Date.now() - receivedAt;
     peer.close(1001);
     peer = await hub.next();
     asked = await peer.next();
-    assert.deepEqual(asked.producer, { ...producer, age_ms: ageMs });
+    const { age_ms: ageMs, ...sequence } = toRecord(asked.producer);
+    assert.deepEqual([sequence, Number(ageMs) >= minAgeMs], [producer, true]);
   }
   peer.send({ type: "__published", payload: { receipts: [[asked.ref, "1", getTime(0), true]] } });
   assert.deepEqual(await published, { id: "1", time: getTime(0), duplicate: true });

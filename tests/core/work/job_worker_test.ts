@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { RawJob } from "../../../lib/core/work/job.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -159,7 +160,10 @@ test("the answer that a handler gives itself stands, and a requester learns of a
 });
 
 test("a job that its handler has acknowledged stays done when its result cannot be sent", async (bus, store) => {
-  await using worker = bus.work("g", "n", (job) => job.ack().then(() => 1n), { reply: true, onError() {} });
+  await using worker = bus.work("g", "n", (job) => job.ack().then(() => new Uint8Array(MAX_PAYLOAD_BYTES + 1)), {
+    reply: true,
+    onError() {},
+  });
   const { id } = await bus.publish("n", "x", { headers: { "reply-to": "answers" } });
   await worker.drain();
   worker.close();

@@ -1,7 +1,9 @@
-/** What prune leaves for the sake of the work groups and the ledger. */
+/** What prune leaves for the sake of the work groups, the ledger and a move. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { FENCE_FILE, formatFence } from "../../../../lib/backends/store/move/fence.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
+import { replaceSyncs } from "../../../support/disk_steps.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { awaitReady } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -55,12 +57,20 @@ Deno.test("prune releases the key of an event only when the event is gone, and n
   assert((await publish()).duplicate);
 });
 
-Deno.test("prune records an expired event as a job when it removes it together with another event", async () => {
+Deno.test("prune records an expired event as a job before it removes the event", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await (await awaitReady(bus.work("g", "n"))).return();
   const { id } = await bus.publish("n", "", { ttlMs: 1000, time: formatTime(systemClock() - 60_000_000_000n) });
-  await bus.publish("other", "");
-  await bus.prune({ keep: 0 });
+  await bus.prune({});
   assert.deepEqual([listNames(directory.path), (await bus.groups.job("g", id))?.state], [[], "expired"]);
+});
+
+Deno.test("prune removes no event when a move begins while it opens the index", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [nameAt(0)]);
+  using _ = replaceSyncs(path, () => Deno.writeTextFileSync(`${path}/${FENCE_FILE}`, formatFence("sqlite:new")));
+  await assert.rejects(pruneDirectory(path, { keep: 0 }), /it has moved to sqlite:new/);
+  assert.deepEqual(listNames(path), [nameAt(0)]);
 });

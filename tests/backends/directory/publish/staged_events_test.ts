@@ -253,21 +253,19 @@ Deno.test("a batch with a key takes a copy of a stored event for that event", as
   assert.deepEqual([copy.id, readPayloads(directory.path).sort()], [copyId, ["1", "2"]]);
 });
 
-for (const isIoError of [true, false]) {
-  const outcome = isIoError ? "keeps its file when an I/O error" : "leaves no file when another error";
-  Deno.test(`an event with a key ${outcome} fails its commit`, async () => {
-    using directory = temporaryDirectory();
-    await using bus = new DirectoryBus(directory.path);
-    await bus.publish("n", "0", { key: "0" });
-    const { run } = Sqlite.prototype;
+Deno.test("an event with a key keeps its file only when an I/O error fails its own commit", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "0", { key: "0" });
+  const { run } = Sqlite.prototype;
+  for (const [topic, reason] of [["io", "disk I/O error"], ["other", "logic error"]]) {
     using _ = replaceMethod(Sqlite.prototype, "run", function (this: Sqlite, statement, ...values) {
       if (statement !== "COMMIT") return run.call(this, statement, ...values);
-      throw Object.assign(new Error(isIoError ? "disk I/O error" : "logic error"), { code: "ERR_SQLITE_ERROR" });
+      throw Object.assign(new Error(reason), { code: "ERR_SQLITE_ERROR" });
     });
-    const [result] = await bus.publishBatch([{ topic: "n", payload: "1", options: { time, key: "k" } }]);
-    assert.match(String(result), /(disk I\/O|logic) error/);
-    // The next process may recover such a commit.
-    const isKept = exists(`${directory.path}/tmp/${copyId}`);
-    assert.deepEqual([Object(result).code === "unknown-outcome", isKept], [isIoError, isIoError]);
-  });
-}
+    const code = topic === "io" ? "unknown-outcome" : "failed";
+    await assert.rejects(bus.publish(topic, "1", { key: "k" }), { code, message: new RegExp(reason) });
+  }
+  // The next process may recover such a commit.
+  assert.deepEqual(Array.from(Deno.readDirSync(`${directory.path}/tmp`), ({ name }) => name.split("_")[1]), ["io"]);
+});

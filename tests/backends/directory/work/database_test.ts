@@ -4,7 +4,9 @@ import { SharedDatabase } from "../../../../lib/backends/directory/work/database
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { FENCE_FILE, formatFence } from "../../../../lib/backends/store/move/fence.ts";
 import { PinnedPath } from "../../../../lib/platform/files/pinned_path.ts";
+import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { assertOrder, recordSteps, replaceSyncs } from "../../../support/disk_steps.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 function schedule(bus: DirectoryBus, topic: string): Promise<unknown> {
@@ -29,6 +31,18 @@ Deno.test("two buses that create the database at once share it", async () => {
   await using other = new DirectoryBus(directory.path);
   await Promise.all([schedule(one, "a"), schedule(other, "b")]);
   assert.deepEqual(await listSchedules(directory.path), ["a", "b"]);
+});
+
+Deno.test("a bus uses the tables that another process creates just before it takes the lock", async () => {
+  using directory = temporaryDirectory();
+  await using other = new DirectoryBus(directory.path);
+  await schedule(other, "a");
+  const { readSchema } = Sqlite.prototype;
+  using _ = replaceMethod(Sqlite.prototype, "readSchema", () => {
+    Sqlite.prototype.readSchema = readSchema;
+    return "";
+  });
+  assert.deepEqual(await listSchedules(directory.path), ["a"]);
 });
 
 Deno.test("a commit is synced when one of its changes asks for that", async () => {
@@ -73,6 +87,14 @@ Deno.test("a bus recovers its open database when another process has recorded a 
   Deno.writeTextFileSync(`${directory.path}/work/failed`, "x");
   await schedule(bus, "later");
   assert.deepEqual(await listSchedules(directory.path), ["before", "later"]);
+});
+
+Deno.test("an idle database reports a failed sync that another process has recorded", async () => {
+  using directory = temporaryDirectory();
+  await using shared = new SharedDatabase(new PinnedPath(directory.path));
+  const database = await shared.create();
+  Deno.writeTextFileSync(`${directory.path}/work/failed`, "x");
+  assert.throws(() => database.checkSyncs(), /the disk has failed to sync/);
 });
 
 Deno.test("a bus refuses a WAL whose database is missing", async () => {

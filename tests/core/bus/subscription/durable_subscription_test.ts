@@ -295,7 +295,8 @@ Deno.test("a store gets its next text only when it has saved the last one", asyn
   const steps: string[] = [];
   const save = async () => {
     steps.push("begin");
-    steps.push(await setImmediate("end"));
+    for (let turn = 0; turn < 3; turn++) await setImmediate();
+    steps.push("end");
   };
   await using subscription = subscribeToList(2, { cursor: { load: () => undefined, save } });
   const [first, second] = await take(subscription, 2);
