@@ -124,7 +124,10 @@ Deno.test("a client sends no event 1024 beyond the oldest unanswered one", async
   const peer = await hub.next();
   const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { receipts: [[ref, "1", ""]] } });
   const first = await peer.next();
-  for (let n = 1; n < 1024; n++) await peer.publish();
+  const second = await peer.next();
+  assert.deepEqual(second.producer, { ...first.producer, sequence: 1, oldest: 0 });
+  acknowledge(second);
+  for (let n = 2; n < 1024; n++) await peer.publish();
   await published[1023];
   acknowledge(first);
   const last = await peer.next();

@@ -40,15 +40,18 @@ test("ollie pub syncs an event in a directory", async (path) => {
   assert.deepEqual(await runWithSpy("pub", path, "n"), ["synced event"]);
 });
 
-for (const options of [[], ["--lines"]]) {
-  test(`${["ollie pub", ...options].join(" ")} syncs an event in a SQLite bus`, async (path) => {
-    {
-      await using bus = new SqliteBus(`${path}/bus.db`);
-      await bus.publish("earlier", "");
-    }
-    assert.equal((await runWithSpy("pub", ...options, `sqlite:${path}/bus.db`, "n")).at(-1), "synced commit");
-  });
-}
+// The first commit of a process is always synced, so only a later one shows the option.
+test("ollie pub --lines syncs each event in a SQLite bus", async (path) => {
+  {
+    await using bus = new SqliteBus(`${path}/bus.db`);
+    await bus.publish("earlier", "");
+  }
+  await using pub = startWithSpy("pub", "--lines", `sqlite:${path}/bus.db`, "n");
+  for (const line of ["1", "2"]) {
+    await pub.write(`${line}\n`);
+    assert.equal(await pub.stdout.next(), "synced commit");
+  }
+});
 
 test("ollie work syncs the end of each job", async (path) => {
   const names = [1, 2, 3, 4, 5].map((time) => nameAt(time));

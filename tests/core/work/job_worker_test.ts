@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { RawJob } from "../../../lib/core/work/job.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -159,18 +158,6 @@ test("the answer that a handler gives itself stands, and a requester learns of a
   await assert.rejects(bus.request("n", "x"), /failed: no such user$/);
 });
 
-test("a job that its handler has acknowledged stays done when its result cannot be sent", async (bus, store) => {
-  await using worker = bus.work("g", "n", (job) => job.ack().then(() => new Uint8Array(MAX_PAYLOAD_BYTES + 1)), {
-    reply: true,
-    onError() {},
-  });
-  const { id } = await bus.publish("n", "x", { headers: { "reply-to": "answers" } });
-  await worker.drain();
-  worker.close();
-  await worker.closed;
-  assert.equal((await store.groups.job("g", id))?.state, "done");
-});
-
 test("a result that cannot be sent fails its job and the request", async (bus) => {
   const errors: unknown[] = [];
   await using worker = bus.work("g", "n", () => 1n, {
@@ -271,6 +258,18 @@ Deno.test("a worker that closes waits for its last answer, and fails if the grou
   });
   const worker = wrapBus(store).work("g", "n", () => void worker.close().catch(() => {}));
   await assert.rejects(worker.closed, /the disk is full/);
+});
+
+Deno.test("a job that its handler has acknowledged stays done when its reply cannot be sent", async () => {
+  await using store = await openStore();
+  const { id } = await store.publish("n", "x", { headers: { "reply-to": "reply.1" } });
+  using _ = replaceMethod(store, "publish", () => Promise.reject(new BusError("failed", "the disk is full")));
+  const worker = wrapBus(store).work("g", "n", async (job) => {
+    worker.close().catch(() => {});
+    await job.ack();
+  }, { reply: true, onError() {} });
+  await worker.closed;
+  assert.equal((await store.groups.job("g", id))?.state, "done");
 });
 
 Deno.test("a worker goes on after it has lost a job with its connection", async () => {

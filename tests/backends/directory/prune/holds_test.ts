@@ -69,8 +69,9 @@ Deno.test("prune records an expired event as a job before it removes the event",
 Deno.test("prune removes no event when a move begins while it opens the index", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  make(path, [nameAt(0)]);
+  await using bus = new DirectoryBus(path);
+  const { id } = await bus.publish("n", "", { ttlMs: 1000, time: toEventKey(nameAt(0)).time });
   using _ = replaceSyncs(path, () => Deno.writeTextFileSync(`${path}/${FENCE_FILE}`, formatFence("sqlite:new")));
-  await assert.rejects(pruneDirectory(path, { keep: 0 }), /it has moved to sqlite:new/);
-  assert.deepEqual(listNames(path), [nameAt(0)]);
+  await assert.rejects(bus.prune({}), /it has moved to sqlite:new/);
+  assert.deepEqual(listNames(path), [id]);
 });
