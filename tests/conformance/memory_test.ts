@@ -10,9 +10,6 @@ for (const backend of [memory, wrapInHub(memory), wrapInNinep(memory), iroh]) {
   testEvents(backend);
   testRetained(backend);
 }
-for (const backend of [memory, wrapInHub(memory)]) {
-  testWork(backend);
-  testGroupFilters(backend);
-  testOrderedWork(backend);
-}
+// tests/backends/store/work runs these without a hub.
+for (const testPart of [testWork, testGroupFilters, testOrderedWork]) testPart(wrapInHub(memory));
 testDelayedEvents(memory);

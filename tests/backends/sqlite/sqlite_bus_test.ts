@@ -5,7 +5,6 @@ import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { CommitSignal } from "../../../lib/backends/sqlite/commit_signal.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
-import { until } from "../../support/deadline.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { awaitReady, take, takeJob, takeTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -77,30 +76,6 @@ test("a subscriber that falls behind by more than its queue holds receives each 
     while (ids.length < count) ids.push((await bus.publish("a", new Uint8Array(1024 * 1024), { sync: false })).id);
     assert.deepEqual((await take(events, count)).map(({ id }) => id), ids);
   }
-});
-
-test("prune keeps the events that a group has not finished", async (bus, path) => {
-  for (const payload of "123") await bus.publish("a", payload);
-  await using jobs = bus.work("g");
-  await (await takeJob(jobs)).ack();
-  const { events, unfinished } = await pruneDatabase(path, { keep: 0 });
-  assert.deepEqual([events, unfinished, await readTexts(bus)], [1, 2, ["2", "3"]]);
-});
-
-test("prune removes the old epochs of publishers whose events are gone", async (bus, path) => {
-  await bus.publish("a", "1");
-  await using events = bus.subscribe("a", { resumable: true });
-  await events.ready;
-  const after = events.position ?? "";
-  using other = runSql(
-    path,
-    `WITH RECURSIVE n(i) AS (VALUES (2) UNION ALL SELECT i + 1 FROM n WHERE i < 102000)
-    INSERT INTO epochs SELECT i, 'e' || i FROM n; INSERT OR REPLACE INTO state VALUES (1, 102399, 0)`,
-  );
-  await bus.publish("a", "2");
-  await pruneDatabase(path, { keep: 10 });
-  assert.equal(other.prepare("SELECT count(*) AS count FROM epochs").get()?.count, 100_002);
-  assert.deepEqual(await readTexts(bus, { from: { after } }), ["2"]);
 });
 
 test("a cursor that is ahead of a restored backup gets a gap, and skips no new event", async (bus, path) => {
@@ -212,16 +187,6 @@ test("a batch stops on request at an event that its producer no longer awaits", 
   const results = await bus.publishBatch(batch, { stopOnFailure: true });
   assert.deepEqual(results.map((result) => result instanceof Error), [false, true, true]);
   assert.deepEqual(await readTexts(bus), ["2"]);
-});
-
-test("two retentions of one database do not disturb each other", async (bus, path) => {
-  await bus.publishBatch(Array.from({ length: 20 }, (_, at) => ({ topic: "ab"[at % 2], payload: "" })));
-  const messages: string[] = [];
-  const log = (message: string) => messages.push(message);
-  await using _a = new SqliteBus(path, { retention: { filter: "a", keep: 1 }, log });
-  await using _b = new SqliteBus(path, { retention: { filter: "b", keep: 1 }, log });
-  await until("the first runs", async () => messages.length > 0 || (await readTexts(bus)).length === 2);
-  assert.deepEqual(messages, []);
 });
 
 test("after an event dated in the future, the queries of a commit do not grow with the log", async (bus) => {

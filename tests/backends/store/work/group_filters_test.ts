@@ -98,3 +98,14 @@ Deno.test("a filter for announcements widens a group for all events", async () =
   await using _alerts = await awaitReady(bus.work("g", "ollie.job.*.dead"));
   assert.deepEqual((await bus.groups.list())[0].filters, [">", "ollie.job.*.dead"]);
 });
+
+Deno.test("a new filter begins after the events that a narrower worker has passed, and the other jobs stay", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`, { sync: false, log() {} });
+  await (await awaitReady(bus.work("g", ["fast", "x.slow"]))).return();
+  for (const topic of ["x.slow", "x.new"]) await bus.publish(topic, `earlier ${topic}`);
+  await (await awaitReady(bus.work("g", "fast"))).return();
+  await bus.publish("x.new", "later");
+  await using jobs = bus.work("g", "x.*");
+  assert.deepEqual([(await takeJob(jobs)).text(), (await takeJob(jobs)).text()], ["earlier x.slow", "later"]);
+});

@@ -25,3 +25,11 @@ Deno.test("if two operators delete a group at once, one learns that there is non
   assert(errors[0] instanceof BusError);
   assert.match(errors[0].message, /^there is no work group "g"/);
 });
+
+Deno.test("a drop of all dead jobs spares one that another operator retries meanwhile", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = bus.work("g");
+  await bus.publish("a", "");
+  await (await takeJob(jobs)).fail();
+  assert.deepEqual(await Promise.all([bus.groups.retry("g"), bus.groups.drop("g")]), [1, 0]);
+});

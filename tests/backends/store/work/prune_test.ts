@@ -5,10 +5,88 @@ import { DirectoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/m
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { pruneDatabase, pruneDirectory } from "../../../support/prune.ts";
+import { awaitReady, storedTexts, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { testOnLocalStores } from "../local_store.ts";
 import { databasePath } from "./database.ts";
 
-Deno.test("prune keeps the events that a work group has not finished", async () => {
+const HOUR_MS = 3_600_000;
+
+testOnLocalStores("prune keeps an event until each group has finished its job", async (bus, prune) => {
+  const groups = bus.groups!;
+  await using jobs = await awaitReady(bus.work("g", ["unused", "job.>"], { order: "id" }));
+  const start = async (state: string) => {
+    await bus.publish(`job.${state}`, state);
+    return await takeJob(jobs);
+  };
+  await (await start("done")).ack();
+  await (await start("dead")).fail();
+  await (await start("retrying")).retry({ delayMs: HOUR_MS });
+  await groups.cancel("g", [(await start("cancelling")).id]);
+  const cancelled = await start("cancelled");
+  await cancelled.release();
+  await groups.cancel("g", [cancelled.id]);
+  await bus.publish("job.running:ann", "running");
+  await bus.publish("job.blocked:ann", "blocked");
+  await bus.publish("job.waiting", "waiting");
+  await takeJob(jobs);
+  await bus.publish("job.backlog", "backlog");
+  await groups.pause("g");
+  // The groups before and after `g` finish all events. One of them forgets its jobs.
+  for (const [group, action] of [["a", "cancel"], ["z", "drop"]] as const) {
+    await joinAndLeave(bus, group, ">");
+    await groups[action](group, (await groups.jobs(group)).map(({ id }) => id));
+  }
+  await prune({ keep: 0 });
+  const held = ["backlog", "blocked", "cancelling", "dead", "retrying", "running", "waiting"];
+  assert.deepEqual(await storedTexts(bus), held);
+});
+
+testOnLocalStores("a group counts an expired event that prune removes, unless it has passed it", async (bus, prune) => {
+  await bus.publish("a", "before the group", { ttlMs: 0 });
+  await using _ = await awaitReady(bus.work("g", "a", { from: "now" }));
+  await bus.publish("a", "", { ttlMs: 0 });
+  assert.equal((await prune({})).events, 2);
+  assert.equal((await bus.groups!.list())[0].expired, 1);
+});
+
+testOnLocalStores("a new group from now holds the later events only, whatever their dates", async (bus, prune) => {
+  await bus.publish("before", "before");
+  await using _ = await awaitReady(bus.work("g", ">", { from: "now" }));
+  await bus.publish("after", "after", { time: "2020-01-01T00:00:00Z" });
+  await prune({ keep: 0 });
+  assert.deepEqual(await storedTexts(bus), ["after"]);
+});
+
+Deno.test("prune keeps the events of a group from now, and of its later filter, after the index is lost", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const time = "2020-01-01T00:00:00Z";
+  /** File times are coarser than the bus's clock, so the test sets them. */
+  const publish = async (bus: RawBus, topic: string, writtenMs: number, options = {}) => {
+    const { id } = await bus.publish(topic, topic, options);
+    Deno.utimeSync(`${path}/events/${id}`, 0, new Date(Date.now() + writtenMs));
+  };
+  {
+    await using bus = new DirectoryBus(path, { sync: false, log() {} });
+    await publish(bus, "a.before", -HOUR_MS);
+    await using jobs = await awaitReady(bus.work("g", "a.*", { from: "now" }));
+    await publish(bus, "a.unfinished", -HOUR_MS);
+    await publish(bus, "b.passed", -HOUR_MS);
+    await publish(bus, "a.done", 0);
+    await takeJob(jobs);
+    await (await takeJob(jobs)).ack();
+    await joinAndLeave(bus, "g", "*.*");
+    await publish(bus, "a.copy", -HOUR_MS, { time: (await bus.groups.jobs("g"))[0].time });
+    await publish(bus, "b.copy", HOUR_MS, { time });
+  }
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  await pruneDirectory(path, { keep: 0 });
+  await using bus = new DirectoryBus(path);
+  assert.deepEqual(await storedTexts(bus), ["a.copy", "a.unfinished", "b.copy"]);
+});
+
+Deno.test("prune removes the events of unfinished jobs only by force, and the jobs are then dead", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (const payload of ["done", "running", "dead", "waiting"]) await bus.publish("a", payload);

@@ -1,0 +1,99 @@
+/** The events that stay beyond a limit, apart from those of jobs: the state of a topic, and unread events. */
+import assert from "node:assert/strict";
+import { openRawBus } from "../../../lib/backends/mod.ts";
+import type { RawPublishOptions } from "../../../lib/core/bus/bus.ts";
+import type { PruneOptions } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { awaitReady, storedTexts, take } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { testOnLocalStores } from "./local_store.ts";
+
+const RETAIN = { headers: { retain: "true" } };
+const EXPIRED = { ttlMs: 0 };
+const OLD = { time: "2020-01-01T00:00:00Z" };
+const FUTURE = { time: "2999-01-01T00:00:00Z" };
+
+interface Case {
+  /** The events in their order. The first letter of each text is its topic. */
+  readonly events: Readonly<Record<string, RawPublishOptions>>;
+  readonly options: PruneOptions;
+  readonly removed: number;
+  /** The texts that a subscriber then receives, which exclude those of expired events. */
+  readonly kept: string;
+}
+
+const CASES: Readonly<Record<string, Case>> = {
+  "all events in a dry run": {
+    events: { b1: EXPIRED, a1: {} },
+    options: { keep: 0, dryRun: true },
+    removed: 2,
+    kept: "a1",
+  },
+  "a retained event under keep 0 without a filter": {
+    events: { a1: RETAIN, b1: {} },
+    options: { keep: 0 },
+    removed: 1,
+    kept: "a1",
+  },
+  "a retained event under a filter with keep 1": {
+    events: { a1: RETAIN, a2: {}, a3: {} },
+    options: { filter: "a", keep: 1 },
+    removed: 1,
+    kept: "a1 a3",
+  },
+  "the latest event of each topic with keepLatest": {
+    events: { a1: {}, a2: {}, b1: {}, c1: FUTURE },
+    options: { filter: "*", keep: 0, keepLatest: true },
+    removed: 1,
+    kept: "a2 b1 c1",
+  },
+  "the events of an earlier rule": {
+    events: { a1: {}, b1: {} },
+    options: { rules: [{ filter: "a" }], maxBytes: 0 },
+    removed: 1,
+    kept: "a1",
+  },
+  "an expired retained event that hides an earlier retained one": {
+    events: { a1: RETAIN, a2: { ...RETAIN, ...EXPIRED }, a3: {} },
+    options: {},
+    removed: 0,
+    kept: "a1 a3",
+  },
+  "an expired event beyond a limit that hides a retained one": {
+    events: { a1: RETAIN, a2: EXPIRED, b1: {} },
+    options: { keep: 0 },
+    removed: 1,
+    kept: "a1",
+  },
+};
+
+for (const [name, { events, options, removed, kept }] of Object.entries(CASES)) {
+  testOnLocalStores(`prune keeps ${name}`, async (bus, prune) => {
+    for (const [text, options] of Object.entries(events)) await bus.publish(text[0], text, options);
+    assert.deepEqual([(await prune(options)).events, (await storedTexts(bus)).join(" ")], [removed, kept]);
+  });
+}
+
+for (const scheme of ["sqlite", "dir"]) {
+  Deno.test(`${scheme}: retention keeps the events that a server has yet to read`, async () => {
+    using directory = temporaryDirectory();
+    const address = `${scheme}:${directory.path}/bus`;
+    await using bus = await openRawBus(address, { sync: false });
+    await using live = await awaitReady(bus.subscribe(">", { resumable: true }));
+    const positions: (string | undefined)[] = [];
+    // The unread event of `b` is older than the one that the server has read, which must stay its latest.
+    for (const [text, options] of [["a1", {}], ["b1", {}], ["b2", OLD], ["c1", {}]] as const) {
+      await bus.publish(text[0], text, options);
+      await take(live, 1);
+      positions.push(live.position);
+    }
+    await using served = await openRawBus(address, { sync: false, retention: { keep: 0 }, log() {} });
+    let slowest = positions[1];
+    using _slow = served.upkeep?.addServer(() => slowest);
+    using _fast = served.upkeep?.addServer(() => positions.at(-1));
+    await until("the first run", async () => !(await storedTexts(bus)).includes("a1"));
+    assert.deepEqual(await storedTexts(bus), ["b1", "b2", "c1"]);
+    slowest = positions.at(-1);
+    await until("a later run", async () => (await storedTexts(bus)).length === 0);
+  });
+}

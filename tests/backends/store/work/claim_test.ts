@@ -1,0 +1,137 @@
+/** Invariants of the claim that its model does not reach: expiry, the group's limits, and the bounds of one claim. */
+import assert from "node:assert/strict";
+import { type Jobs, MemoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import type { RawPublishOptions } from "../../../../lib/core/bus/bus.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
+import { awaitReady, takeJob } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { beforeEachCommit } from "./commits.ts";
+
+const HOUR_MS = 3_600_000;
+
+function publishMany(bus: RawBus, length: number, toTopic: (number: number) => string, options?: RawPublishOptions) {
+  return Promise.all(Array.from({ length }, (_, number) => bus.publish(toTopic(number), "", options)));
+}
+
+/** Keeps the polls from repeating a claim until the end of the block. Their timers take 100 ms or more. */
+function stopPolls(): Disposable {
+  const { setTimeout } = realTime;
+  return replaceMethod(realTime, "setTimeout", (callback, ms = 0) => setTimeout(callback, ms < 100 ? ms : HOUR_MS));
+}
+
+/** Asks for some jobs in one claim, and returns the number of running jobs after it. */
+async function countClaimed(bus: MemoryBus, jobs: Jobs, demand: number): Promise<number> {
+  for (let count = 0; count < demand; count++) jobs.next();
+  // This change shares its transaction with the claim, or follows it.
+  for (const _ of [1, 2]) await bus.groups.resume("g");
+  return (await bus.groups.list())[0].jobs.running;
+}
+
+Deno.test("a claim checks the group's limit and rate before each of its jobs", async () => {
+  for (const options of [{ limit: 2 }, { rate: { jobs: 2, periodMs: HOUR_MS } }]) {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", ">", options));
+    await publishMany(bus, 5, () => "a");
+    assert.equal(await countClaimed(bus, jobs, 4), 2);
+  }
+});
+
+Deno.test("a cancelled job counts against the group's limit until it has stopped", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limit: 1 }));
+  await publishMany(bus, 2, () => "a");
+  await bus.groups.cancel("g", [(await takeJob(jobs)).id]);
+  assert.equal(await countClaimed(bus, jobs, 1), 1);
+});
+
+Deno.test("a claim begins no attempt of an expired job", async () => {
+  for (const options of [{}, { limitPerId: 1 }]) {
+    await using bus = new MemoryBus();
+    // Each needless attempt would use up the rate. The first claim makes jobs of some of the events.
+    await using jobs = await awaitReady(bus.work("g", ">", { ...options, rate: { jobs: 2, periodMs: 9 * HOUR_MS } }));
+    await publishMany(bus, 600, (id) => `brief:${id}`, { ttlMs: HOUR_MS });
+    await bus.publish("lasting", "");
+    await takeJob(jobs);
+    const { now } = Date;
+    using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
+    Date.now = () => now() + 2 * HOUR_MS;
+    assert.equal((await takeJob(jobs)).topic, "lasting");
+  }
+});
+
+Deno.test("the next job waits for a lost attempt whose job has ended, while that may still run", async () => {
+  for (const options of [{ order: "id" }, { limitPerId: 1 }] as const) {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", ">", { ...options, retries: 0, graceMs: HOUR_MS }));
+    await publishMany(bus, 2, () => "a:ann");
+    await (await takeJob(jobs)).perform({ type: "abandon" });
+    await bus.publish("a:bob", "", { priority: -1 });
+    assert.equal((await takeJob(jobs)).topic, "a:bob");
+  }
+});
+
+Deno.test("due retries and new jobs of one priority alternate", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g"));
+  await publishMany(bus, 3, () => "retry", { priority: 1 });
+  for (const job of [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)]) await job.release();
+  // Only a search finds the new jobs behind these.
+  await publishMany(bus, 300, () => "bulk");
+  await publishMany(bus, 3, () => "new", { priority: 1 });
+  const taken = await Promise.all(Array.from({ length: 4 }, () => takeJob(jobs)));
+  assert.deepEqual(taken.map(({ topic }) => topic), ["new", "retry", "new", "retry"]);
+});
+
+Deno.test("a claim that reaches a bound is repeated at once", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  using _polls = stopPolls();
+  // The wanted job is behind more jobs of another filter than a page has, or than one scan of the queue reads.
+  for (const [group, options, length] of [["page", { order: "id" }, 300], ["scan", { limitPerId: 1 }, 1200]] as const) {
+    await using _wider = await awaitReady(bus.work(group, `${group}.>`, options));
+    await using jobs = await awaitReady(bus.work(group, `${group}.wanted`));
+    await publishMany(bus, length, (id) => `${group}.other:${id}`);
+    await bus.publish(`${group}.wanted`, "");
+    await takeJob(jobs);
+  }
+});
+
+Deno.test("a released job goes to an idle worker without a poll", async () => {
+  await using bus = new MemoryBus();
+  using _polls = stopPolls();
+  await using jobs = bus.work("g");
+  await bus.publish("a", "");
+  const job = await takeJob(jobs);
+  const next = takeJob(jobs);
+  await job.release();
+  assert.equal((await next).id, job.id);
+});
+
+Deno.test("a claim defers a limited number of jobs, and leaves the rest to the next one", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));
+  await publishMany(bus, 300, (id) => `first:${id}`);
+  await Promise.all(Array.from({ length: 300 }, () => takeJob(jobs)));
+  await publishMany(bus, 300, (id) => `second:${id}`);
+  await bus.publish("free", "");
+  const blocked = new Set<number | undefined>();
+  using _ = beforeEachCommit((sql) => {
+    blocked.add(sql.getNumber("SELECT count(*) AS number FROM jobs WHERE state = 'blocked'"));
+  });
+  assert.equal((await takeJob(jobs)).topic, "free");
+  assert(blocked.size > 2, `the commits left ${[...blocked]} blocked jobs`);
+});
+
+Deno.test("each job waits for a bounded read of the backlog, however long that is", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));
+  // A job may wait for 32 pages.
+  await publishMany(bus, 34 * 256, () => "a:ann");
+  await bus.publish("a:bob", "");
+  let rows = 0;
+  using _ = beforeEachCommit((sql) => rows = sql.getNumber("SELECT count(*) AS number FROM jobs") ?? 0);
+  await takeJob(jobs);
+  assert(rows <= 33 * 256, `${rows} events have become jobs`);
+  assert.equal((await takeJob(jobs)).topic, "a:bob");
+});
