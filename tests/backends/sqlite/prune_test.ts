@@ -1,11 +1,19 @@
 /** What only the prune of a SQLite bus does: its transactions, its epochs, and the erasure of payloads. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
+import { createRetentionTarget } from "../../../lib/backends/sqlite/prune.ts";
+import { listRules } from "../../../lib/backends/store/retention/rules.ts";
+import type { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { takeJob } from "../../support/reading.ts";
 import { beforeEachCommit, createSqliteError } from "../store/work/commits.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "./database.ts";
+
+function countStored(sql: Sqlite): number {
+  return sql.getNumber("SELECT count(*) AS number FROM log WHERE length(payload) > 0") ?? 0;
+}
 
 test("prune keeps the events that a group has not finished", async (bus, path) => {
   for (const payload of "123") await bus.publish("a", payload);
@@ -41,6 +49,14 @@ test("two retentions of one database do not disturb each other", async (bus, pat
   assert.deepEqual(messages, []);
 });
 
+test("two runs that share the connection of a bus take turns", async (bus, path) => {
+  for (const topic of "aabb") await bus.publish(topic, topic);
+  await using connection = await DatabaseConnection.open(path, "maintenance");
+  const target = createRetentionTarget(path, () => Promise.resolve(connection));
+  await Promise.all(["a", "b"].map((filter) => target.prune(listRules({ filter, keep: 1 }), {})));
+  assert.deepEqual(await readTexts(bus), ["a", "b"]);
+});
+
 test("prune removes nothing in a dry run", async (bus, path) => {
   await bus.publish("a", "1");
   assert.deepEqual([(await pruneDatabase(path, { keep: 0, dryRun: true })).events, await readTexts(bus)], [1, ["1"]]);
@@ -48,8 +64,8 @@ test("prune removes nothing in a dry run", async (bus, path) => {
 
 test("prune fails, and counts no event, when its commit fails", async (bus, path) => {
   await bus.publish("a", "1");
-  using _ = beforeEachCommit(() => {
-    throw createSqliteError("out of memory");
+  using _ = beforeEachCommit((sql) => {
+    if (countStored(sql) === 0) throw createSqliteError("out of memory");
   });
   await assert.rejects(pruneDatabase(path, { keep: 0 }), /cannot prune .*: out of memory$/);
   assert.deepEqual(await readTexts(bus), ["1"]);
@@ -59,7 +75,7 @@ test("prune removes fewer events at once on a full disk, and reports that it cou
   await publishMany(bus, 4, 10);
   let stored = 4;
   using _ = beforeEachCommit((sql) => {
-    const remaining = sql.getNumber("SELECT count(*) AS number FROM log WHERE length(payload) > 0") ?? 0;
+    const remaining = countStored(sql);
     if (stored - remaining > 2) throw createSqliteError("database or disk is full");
     stored = remaining;
   });

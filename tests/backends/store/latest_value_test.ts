@@ -1,6 +1,7 @@
 /** Prune removes the latest event of a topic after all its others, so that no replaced value comes back. */
 import assert from "node:assert/strict";
 import type { RawBus, RawSubscribeOptions } from "../../../lib/backends/mod.ts";
+import { MAX_SKEW_MS } from "../../../lib/platform/time/clock.ts";
 import { takeJob } from "../../support/reading.ts";
 import { testOnLocalStores as test } from "./local_store.ts";
 
@@ -41,14 +42,19 @@ test("the latest event stays while a new copy of an older one is too young to be
   assert.notEqual(await read(bus, "latest"), "open");
 });
 
-test("the latest event stays while an older one does, although its publisher's clock is ahead", async (bus, prune) => {
-  await bus.publish("valve", "open");
-  const time = new Date(Date.now() + 3_600_000).toISOString();
-  await bus.publish("valve", "closed", { time });
-  for (const topic of "abc") await bus.publish(topic, "", { time });
-  await prune({ keep: 2 });
-  assert.doesNotMatch(await read(bus, "latest"), /open/);
-});
+for (const aheadMs of [MAX_SKEW_MS / 2, 3_600_000]) {
+  test(
+    `the latest event stays while an older one does, although it is dated ${aheadMs} ms ahead`,
+    async (bus, prune) => {
+      await bus.publish("valve", "open");
+      const time = new Date(Date.now() + aheadMs).toISOString();
+      await bus.publish("valve", "closed", { time });
+      for (const topic of "abc") await bus.publish(topic, "", { time });
+      await prune({ keep: 2 });
+      assert.doesNotMatch(await read(bus, "latest"), /open/);
+    },
+  );
+}
 
 test("the latest event stays while one that was dated in the future does", async (bus, prune) => {
   await bus.publish("valve", "open", { time: "2999-01-01T00:00:00Z" });

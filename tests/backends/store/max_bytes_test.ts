@@ -83,6 +83,8 @@ for (const [store, scheme, pruneStore] of STORES) {
     for (const text of ["old", "new"]) await bus.publish("A", text, RETAIN);
     const [first, second] = [(await jobs.next()).value, (await jobs.next()).value];
     await second?.ack();
+    // Otherwise the new one would stay as the latest event of its topic.
+    await bus.publish("A", "not retained");
     await first?.release();
     await prune(path, { maxBytes: 0 });
     assert.equal((await bus.subscribe("A", { from: "retained", until: "now" }).next()).value?.text(), "new");

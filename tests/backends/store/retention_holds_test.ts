@@ -1,11 +1,12 @@
-/** The events that stay beyond a limit, apart from those of jobs: the state of a topic, and unread events. */
+/** The events that stay beyond a limit: the state of a topic, unread events, and those of jobs. */
 import assert from "node:assert/strict";
-import { openRawBus } from "../../../lib/backends/mod.ts";
+import { openRawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import type { RawPublishOptions } from "../../../lib/core/bus/bus.ts";
 import type { PruneOptions } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { awaitReady, storedTexts, take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { runSql } from "../sqlite/database.ts";
 import { testOnLocalStores } from "./local_store.ts";
 
 const RETAIN = { headers: { retain: "true" } };
@@ -46,6 +47,12 @@ const CASES: Readonly<Record<string, Case>> = {
     options: { filter: "*", keep: 0, keepLatest: true },
     removed: 1,
     kept: "a2 b1 c1",
+  },
+  "a new event with an old date under a limit of age": {
+    events: { a1: OLD },
+    options: { olderThanMs: 3_600_000 },
+    removed: 0,
+    kept: "a1",
   },
   "the events of an earlier rule": {
     events: { a1: {}, b1: {} },
@@ -93,7 +100,46 @@ for (const scheme of ["sqlite", "dir"]) {
     using _fast = served.upkeep?.addServer(() => positions.at(-1));
     await until("the first run", async () => !(await storedTexts(bus)).includes("a1"));
     assert.deepEqual(await storedTexts(bus), ["b1", "b2", "c1"]);
-    slowest = positions.at(-1);
-    await until("a later run", async () => (await storedTexts(bus)).length === 0);
+    // No new event starts these runs.
+    for (const [read, left] of [[2, "c1"], [3, ""]] as const) {
+      slowest = positions[read];
+      await until("a later run", async () => (await storedTexts(bus)).join() === left);
+    }
+  });
+
+  Deno.test(`${scheme}: each run of retention keeps the events of unfinished jobs`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openRawBus(`${scheme}:${directory.path}/bus`, {
+      sync: false,
+      retention: { keep: 0 },
+      log() {},
+    });
+    await using _worker = await awaitReady(bus.work("g", "job"));
+    await bus.publish("job", "job");
+    // The first run is a thorough one, and the next is quick.
+    for (const text of ["first", "second"]) {
+      await bus.publish("other", text);
+      await until("a run", async () => !(await storedTexts(bus)).includes(text));
+    }
+    assert.deepEqual(await storedTexts(bus), ["job"]);
   });
 }
+
+Deno.test("prune keeps the events within a limit when another process removes older ones as it counts", async () => {
+  for (let step = 1; step <= 4; step++) {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = new SqliteBus(path, { sync: false });
+    for (const text of "1234") await bus.publish("a", text);
+    await bus.prune({
+      filter: "a",
+      keep: 2,
+      onProgress({ phase, done }) {
+        if (phase !== "looking" || done !== step) return;
+        // Prune would not wait for another prune.
+        runSql(path, "DELETE FROM log WHERE seq <= 2").close();
+      },
+    });
+    assert.deepEqual(await storedTexts(bus), ["3", "4"], `step ${step}`);
+  }
+});

@@ -1,11 +1,10 @@
 /** Invariants of the claim that its model does not reach: expiry, the group's limits, and the bounds of one claim. */
 import assert from "node:assert/strict";
-import { type Jobs, MemoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import { type Jobs, MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import type { RawPublishOptions } from "../../../../lib/core/bus/bus.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
 import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
@@ -83,17 +82,43 @@ Deno.test("due retries and new jobs of one priority alternate", async () => {
   assert.deepEqual(taken.map(({ topic }) => topic), ["new", "retry", "new", "retry"]);
 });
 
+Deno.test("a worker finds a retry that is due in a millisecond which it has passed", async () => {
+  await using bus = new MemoryBus();
+  const frozenAt = Date.now();
+  using _clock = replaceMethod(Date, "now", () => frozenAt);
+  await using wider = await awaitReady(bus.work("g"));
+  await using jobs = await awaitReady(bus.work("g", "own"));
+  for (const topic of ["own", "own", "other"]) await bus.publish(topic, "retry");
+  const [first, second, other] = [await takeJob(wider), await takeJob(wider), await takeJob(wider)];
+  await publishMany(bus, 2, () => "own", { priority: -1 });
+  await other.release();
+  await takeJob(jobs);
+  for (const job of [second, first]) await job.release();
+  assert.equal((await takeJob(jobs)).id, first.id);
+});
+
 Deno.test("a claim that reaches a bound is repeated at once", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
-  using _polls = stopPolls();
-  // The wanted job is behind more jobs of another filter than a page has, or than one scan of the queue reads.
-  for (const [group, options, length] of [["page", { order: "id" }, 300], ["scan", { limitPerId: 1 }, 1200]] as const) {
-    await using _wider = await awaitReady(bus.work(group, `${group}.>`, options));
-    await using jobs = await awaitReady(bus.work(group, `${group}.wanted`));
-    await publishMany(bus, length, (id) => `${group}.other:${id}`);
-    await bus.publish(`${group}.wanted`, "");
+  // The wanted job is behind several pages of the backlog, of the worker's own events, or of a queue.
+  for (
+    const [options, toTopic, length] of [
+      [{ order: "id" }, (id: number) => `other:${id}`, 1100],
+      [{ order: "topic" }, (id: number) => id === 0 ? "other" : "own.blocked", 1100],
+      [{ limitPerId: 1 }, (id: number) => `other:${id}`, 3300],
+    ] as const
+  ) {
+    await using bus = new MemoryBus();
+    using _polls = stopPolls();
+    await using _wider = await awaitReady(bus.work("g", ">", options));
+    await using idle = await awaitReady(bus.work("g", "idle"));
+    await using jobs = await awaitReady(bus.work("g", "own.*"));
+    await bus.publish("own.blocked", "");
     await takeJob(jobs);
+    await publishMany(bus, length, toTopic);
+    for (const topic of ["own.wanted", "idle"]) await bus.publish(topic, "");
+    // The later time that another worker waits for must not delay the repeat.
+    await (await takeJob(idle)).retry({ delayMs: HOUR_MS });
+    idle.next();
+    assert.equal((await takeJob(jobs)).topic, "own.wanted");
   }
 });
 
@@ -110,10 +135,11 @@ Deno.test("a released job goes to an idle worker without a poll", async () => {
 
 Deno.test("a claim defers a limited number of jobs, and leaves the rest to the next one", async () => {
   await using bus = new MemoryBus();
+  using _polls = stopPolls();
   await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));
-  await publishMany(bus, 300, (id) => `first:${id}`);
-  await Promise.all(Array.from({ length: 300 }, () => takeJob(jobs)));
-  await publishMany(bus, 300, (id) => `second:${id}`);
+  await publishMany(bus, 800, (id) => `first:${id}`);
+  await Promise.all(Array.from({ length: 800 }, () => takeJob(jobs)));
+  await publishMany(bus, 800, (id) => `second:${id}`);
   await bus.publish("free", "");
   const blocked = new Set<number | undefined>();
   using _ = beforeEachCommit((sql) => {

@@ -30,6 +30,8 @@ function publishNumbers(bus: RawBus, length: number, toTopic: (number: number) =
 Deno.test("a backlog of several pages runs one job for each topic, and each replaced job names it", async () => {
   await using bus = new MemoryBus();
   await using jobs = await startCoalescing(bus);
+  // The pages that earlier jobs have read do not count against the bound of the next one.
+  for (let count = 0; count < 40; count++) await runJobs(bus, jobs);
   const published = await publishNumbers(bus, 900, (number) => `doc:${number % 2}`);
   assert.deepEqual(await runJobs(bus, jobs), ["898", "899"]);
   const replaced = await bus.groups.jobs("g", ["cancelled"]);
@@ -93,6 +95,30 @@ Deno.test("the last edit runs if an operator has cancelled and retried it", asyn
   await bus.groups.cancel("g", [id]);
   await bus.groups.retry("g", [id]);
   assert((await runJobs(bus, jobs)).includes("last"));
+});
+
+Deno.test("a retried last edit replaces an earlier job, although an edit before it becomes a job later", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await startCoalescing(bus);
+  await bus.publish("doc:b", "");
+  await bus.publish("doc:a", "1");
+  await takeJob(jobs);
+  await bus.publish("doc:a", "2");
+  const { id } = await bus.publish("doc:a", "last");
+  await bus.groups.cancel("g", [id]);
+  await bus.groups.retry("g", [id]);
+  assert.equal((await takeJob(jobs)).text(), "last");
+});
+
+Deno.test("a narrower worker finds a turn that an edit has raised to a priority which it has passed", async () => {
+  await using bus = new MemoryBus();
+  await using _wider = await startCoalescing(bus);
+  await using jobs = await awaitReady(bus.work("g", "doc:*"));
+  await bus.publish("doc:a", "old");
+  for (const topic of ["other", "doc:b"]) await bus.publish(topic, "", { priority: 5 });
+  await takeJob(jobs);
+  await bus.publish("doc:a", "new", { priority: 5 });
+  assert.equal((await takeJob(jobs)).text(), "new");
 });
 
 for (const priorities of [[5, -5], [0, 5]]) {

@@ -1,12 +1,12 @@
 /** Which changes of a work group are on the disk before their answer, and what remains after a failed commit. */
 import assert from "node:assert/strict";
-import { type Jobs, SqliteBus } from "../../../../lib/backends/mod.ts";
+import { type Jobs, MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import type { JobLease } from "../../../../lib/core/work/job.ts";
 import type { RawWorkOptions } from "../../../../lib/core/work/work.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { within } from "../../../support/deadline.ts";
-import { awaitReady, storedTexts, takeJob } from "../../../support/reading.ts";
+import { awaitReady, storedTexts, take, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { beforeEachCommit, createSqliteError } from "./commits.ts";
@@ -129,6 +129,15 @@ Deno.test("the end of each job is announced once, whichever commit of the announ
     const ends = (await storedTexts(bus)).map((text) => JSON.parse(text)).filter((end) => end.group === group);
     assert.deepEqual(ends.map(({ id }) => id), ids, `commit ${failing}`);
   }
+});
+
+Deno.test("the ends of more jobs than one batch of announcements has are all announced", async () => {
+  await using bus = new MemoryBus();
+  await using ends = await awaitReady(bus.subscribe("ollie.job.>"));
+  await using _jobs = await awaitReady(bus.work("g", "a", { announce: true }));
+  const published = await Promise.all(Array.from({ length: 101 }, () => bus.publish("a", "")));
+  await bus.groups.cancel("g", published.map(({ id }) => id));
+  assert.equal((await take(ends, 101)).length, 101);
 });
 
 for (const message of ["database is locked", "database or disk is full"] as const) {

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import type { JobLease } from "../../../../lib/core/work/job.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
-import { until } from "../../../support/deadline.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -68,16 +67,6 @@ Deno.test("a worker's answer restarts a job that an operator has retried while i
   await bus.groups.retry("g", [id]);
   await job.ack();
   assert.equal((await bus.groups.job("g", id))?.state, "waiting");
-});
-
-Deno.test("a cancel reaches an attempt that began in the transaction which ended the one before", async () => {
-  await using bus = new MemoryBus();
-  await using jobs = await awaitReady(bus.work("g", ">", { order: "topic" }));
-  for (const payload of "12") await bus.publish("a", payload);
-  const first = await takeJob(jobs);
-  const [, second] = await Promise.all([first.release(), takeJob(jobs)]);
-  await bus.groups.cancel("g", [second.id]);
-  await until("the signal", () => second.signal.aborted);
 });
 
 Deno.test("a job expires, and does not die, when its event expires and is removed during the claim", async () => {

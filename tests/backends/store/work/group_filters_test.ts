@@ -109,3 +109,24 @@ Deno.test("a new filter begins after the events that a narrower worker has passe
   await using jobs = bus.work("g", "x.*");
   assert.deepEqual([(await takeJob(jobs)).text(), (await takeJob(jobs)).text()], ["earlier x.slow", "later"]);
 });
+
+Deno.test("a new filter is said to begin after the events that a running worker has passed", async () => {
+  using directory = temporaryDirectory();
+  const lines: string[] = [];
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`, { log: (line) => lines.push(line) });
+  await using _running = await awaitReady(bus.work("g", "a"));
+  await bus.publish("b", "passed");
+  await using _new = await awaitReady(bus.work("g", "b"));
+  assert.match(lines.join(), /beginning with the next event/);
+});
+
+Deno.test("an urgent event of a new filter comes first, although a search has passed it", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`, { sync: false, log() {} });
+  await publishMany(bus, "a", 300);
+  for (const topic of ["b", "a"]) await publishMany(bus, topic, 1, 5);
+  await using old = bus.work("g", "a");
+  await takeJob(old);
+  await using jobs = bus.work("g", ["a", "b"]);
+  assert.equal((await takeJob(jobs)).topic, "b");
+});

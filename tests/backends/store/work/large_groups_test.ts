@@ -6,6 +6,7 @@ import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -102,16 +103,19 @@ async function waitForFirstBatch(path: string): Promise<number> {
   return count ?? 0;
 }
 
-Deno.test("a removal keeps the jobs of a narrower worker that leaves between its batches", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openWithJobs(directory.path);
-  const narrower = await awaitReady(bus.work("g", "a.kept:*"));
-  const removing = bus.groups!.removeFilter("g", "a.>");
-  assert.ok(await waitForFirstBatch(directory.path) > 900);
-  await Promise.all([narrower.return(), removing]);
-  const [{ filters, jobs }] = await bus.groups!.list();
-  assert.deepEqual([filters, jobs.waiting], [["b", "a.kept:*"], 10]);
-});
+for (const change of ["joins", "leaves"]) {
+  Deno.test(`a removal keeps the jobs of a narrower worker that ${change} between its batches`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openWithJobs(directory.path);
+    const join = () => awaitReady(bus.work("g", "a.kept:*"));
+    const narrower = change === "leaves" ? await join() : undefined;
+    const removing = bus.groups!.removeFilter("g", "a.>");
+    assert.ok(await waitForFirstBatch(directory.path) > 900);
+    await Promise.all([narrower?.return() ?? join(), removing]);
+    const [{ filters, jobs }] = await bus.groups!.list();
+    assert.deepEqual([filters, jobs.waiting], [["b", "a.kept:*"], 10]);
+  });
+}
 
 Deno.test("a removal reports its dropped jobs when a worker with the filter interrupts it", async () => {
   using directory = temporaryDirectory();
@@ -134,6 +138,18 @@ Deno.test("a worker that joins between the batches of a deletion begins a new gr
   await deleting;
   const [status] = await bus.groups!.list();
   assert.deepEqual([status.filters, status.jobs.waiting], [["a.>"], 1499]);
+});
+
+Deno.test("a deletion spares the jobs of a new group that another process begins between its batches", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openWithJobs(directory.path);
+  let commits = 0;
+  using _ = beforeEachCommit((sql) => {
+    // After the mark and the first batch, the remaining jobs stand for those of the new group.
+    if (++commits === 2) sql.run("UPDATE groups SET definition = json_remove(definition, '$.isDeleting')");
+  });
+  await bus.groups!.delete("g");
+  assert.equal((await bus.groups!.list())[0].jobs.waiting, 1500 - 1024);
 });
 
 for (const [elapsedMs, turns] of [[0, "topic"], [HOUR_MS, "id"]] as const) {

@@ -51,3 +51,23 @@ for (const priority of [0, -1]) {
     assert.deepEqual(taken.map((job) => job.text()), ["last", "0", "1"]);
   });
 }
+
+Deno.test("urgent lanes overtake a backlog, also a long one, and one whose last event is less urgent", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = bus.work("g", ">", { order: "topic" });
+  const publish = (topic: string, priority: number, length = 1) =>
+    Promise.all(Array.from({ length }, () => bus.publish(topic, "", { priority })));
+  await Promise.all(Array.from({ length: 300 }, (_, id) => bus.publish(`bulk:${id}`, "")));
+  await publish("short", 5);
+  await publish("short", 1);
+  await publish("long", 3, 300);
+  assert.equal((await takeJob(jobs)).topic, "short");
+  let running = await takeJob(jobs);
+  // While both lanes are busy, the search passes all their events.
+  assert.equal((await takeJob(jobs)).topic, "bulk:0");
+  for (let count = 1; count < 300; count++) {
+    await running.ack();
+    running = await takeJob(jobs);
+    assert.equal(running.topic, "long");
+  }
+});

@@ -1,5 +1,6 @@
 /** Prune on a bus that has work groups. */
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { mock } from "node:test";
 import { DirectoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
@@ -40,6 +41,7 @@ testOnLocalStores("prune keeps an event until each group has finished its job", 
   await prune({ keep: 0 });
   const held = ["backlog", "blocked", "cancelling", "dead", "retrying", "running", "waiting"];
   assert.deepEqual(await storedTexts(bus), held);
+  assert.equal((await groups.jobs("g")).length, held.length);
 });
 
 testOnLocalStores("a group counts an expired event that prune removes, unless it has passed it", async (bus, prune) => {
@@ -82,8 +84,35 @@ Deno.test("prune keeps the events of a group from now, and of its later filter, 
   }
   Deno.removeSync(`${path}/index`, { recursive: true });
   await pruneDirectory(path, { keep: 0 });
-  await using bus = new DirectoryBus(path);
+  await using bus = new DirectoryBus(path, { sync: false });
   assert.deepEqual(await storedTexts(bus), ["a.copy", "a.unfinished", "b.copy"]);
+
+  // Once the group has a position in the new index, not even an old date and an old write exclude an event.
+  await using jobs = bus.work("g");
+  for (const _ of [1, 2]) await takeJob(jobs);
+  await publish(bus, "a.old", -HOUR_MS, { time });
+  assert.equal((await bus.prune({ keep: 0 })).events, 0);
+});
+
+Deno.test("prune keeps a new event that has the number of a passed one, after the index has lost rows", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  const finishJob = async () => {
+    await using bus = new DirectoryBus(path, { sync: false });
+    const { id } = await bus.publish("a", "");
+    await using jobs = bus.work("g");
+    await (await takeJob(jobs)).ack();
+    return id;
+  };
+  await finishJob();
+  cpSync(`${path}/index`, `${directory.path}/older`, { recursive: true });
+  Deno.removeSync(`${path}/events/${await finishJob()}`);
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  Deno.renameSync(`${directory.path}/older`, `${path}/index`);
+  await using bus = new DirectoryBus(path, { sync: false });
+  await bus.publish("a", "new");
+  await bus.prune({ keep: 0 });
+  assert.deepEqual(await storedTexts(bus), ["new"]);
 });
 
 Deno.test("prune removes the events of unfinished jobs only by force, and the jobs are then dead", async () => {
@@ -168,6 +197,34 @@ Deno.test("a work group warns of removed events only when they match its filters
   assert.deepEqual(warnings.messages, [
     `${directory.path}: events up to ${ids[0]} were removed before the group sensor took them`,
   ]);
+});
+
+Deno.test("a work group warns of a removed event, although an idle worker has left since", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  await bus.publish("other", "");
+  await joinAndLeave(bus, "g", "a");
+  await bus.publish("a", "removed");
+  await bus.prune({ keep: 0, force: true });
+  await joinAndLeave(bus, "g", "a");
+  await bus.publish("a", "");
+  using warnings = captureConsole("warn");
+  await using jobs = bus.work("g");
+  await takeJob(jobs);
+  assert.match(warnings.messages.join(), /were removed before the group g took them$/);
+});
+
+Deno.test("a work group does not warn of a removed event whose job it has finished early", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  const bulk = await Promise.all(Array.from({ length: 300 }, () => bus.publish("bulk", "")));
+  await bus.publish("urgent", "", { priority: 1 });
+  await using jobs = bus.work("g", ">", { history: 0 });
+  await (await takeJob(jobs)).ack();
+  assert.equal((await bus.prune({ keep: 0 })).events, 1);
+  using warnings = captureConsole("warn");
+  await Promise.all(bulk.map(() => takeJob(jobs)));
+  assert.deepEqual(warnings.messages, []);
 });
 
 async function joinAndLeave(bus: RawBus, group: string, filter: string): Promise<void> {
