@@ -3,12 +3,11 @@ import assert from "node:assert/strict";
 import { type Jobs, MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import type { JobLease } from "../../../../lib/core/work/job.ts";
 import type { RawWorkOptions } from "../../../../lib/core/work/work.ts";
-import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { within } from "../../../support/deadline.ts";
 import { awaitReady, storedTexts, take, takeJob } from "../../../support/reading.ts";
-import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { skipTime } from "../../../support/turns.ts";
 import { beforeEachCommit, createSqliteError } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
@@ -147,13 +146,10 @@ for (const message of ["database is locked", "database or disk is full"] as cons
     await using jobs = bus.work("g");
     const job = await takeJob(jobs);
     using warnings = captureConsole("warn");
-    let skippedMs = 0;
-    const { now } = realTime;
-    using _clock = replaceMethod(realTime, "now", () => now() + skippedMs);
     using _failures = beforeEachCommit(() => {
       if (warnings.messages.length > 0) return;
       // The wait for the lock times out.
-      skippedMs += HOUR_MS;
+      skipTime(20_000);
       throw createSqliteError(message);
     });
     await job.ack();

@@ -99,7 +99,7 @@ Deno.test("a filter for announcements widens a group for all events", async () =
   assert.deepEqual((await bus.groups.list())[0].filters, [">", "ollie.job.*.dead"]);
 });
 
-Deno.test("a new filter begins after the events that a narrower worker has passed, and the other jobs stay", async () => {
+Deno.test("a new filter skips only its own events among those that a narrower worker has passed", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`, { sync: false, log() {} });
   await (await awaitReady(bus.work("g", ["fast", "x.slow"]))).return();

@@ -52,22 +52,37 @@ for (const priority of [0, -1]) {
   });
 }
 
-Deno.test("urgent lanes overtake a backlog, also a long one, and one whose last event is less urgent", async () => {
+function publishMany(bus: MemoryBus, length: number, toTopic: (number: number) => string, priority = 0) {
+  return Promise.all(Array.from({ length }, (_, number) => bus.publish(toTopic(number), "", { priority })));
+}
+
+Deno.test("urgent lanes overtake a backlog, also when one of them has many pages", async () => {
   await using bus = new MemoryBus();
   await using jobs = bus.work("g", ">", { order: "topic" });
-  const publish = (topic: string, priority: number, length = 1) =>
-    Promise.all(Array.from({ length }, () => bus.publish(topic, "", { priority })));
-  await Promise.all(Array.from({ length: 300 }, (_, id) => bus.publish(`bulk:${id}`, "")));
-  await publish("short", 5);
-  await publish("short", 1);
-  await publish("long", 3, 300);
-  assert.equal((await takeJob(jobs)).topic, "short");
+  await publishMany(bus, 300, (id) => `bulk:${id}`);
+  await publishMany(bus, 2600, () => "long", 3);
+  await bus.publish("short", "", { priority: 1 });
   let running = await takeJob(jobs);
-  // While both lanes are busy, the search passes all their events.
+  // The search for this job takes more steps than one claim has.
+  assert.equal((await takeJob(jobs)).topic, "short");
   assert.equal((await takeJob(jobs)).topic, "bulk:0");
-  for (let count = 1; count < 300; count++) {
+  for (let count = 0; count < 520; count++) {
     await running.ack();
     running = await takeJob(jobs);
     assert.equal(running.topic, "long");
   }
+});
+
+Deno.test("a busy lane keeps its urgency when a search finds a less urgent event in it", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = bus.work("g", ">", { order: "topic" });
+  await bus.publish("lane", "", { priority: 4 });
+  await bus.publish("other", "", { priority: 3 });
+  await publishMany(bus, 300, (id) => `bulk:${id}`);
+  for (const priority of [5, 1]) await bus.publish("lane", `${priority}`, { priority });
+  const [first, other] = [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)];
+  await other.fail();
+  await bus.groups.retry("g");
+  await first.ack();
+  assert.equal((await takeJob(jobs)).text(), "5");
 });

@@ -90,23 +90,23 @@ Deno.test("prune keeps the events of a group from now, and of its later filter, 
   // Once the group has a position in the new index, not even an old date and an old write exclude an event.
   await using jobs = bus.work("g");
   for (const _ of [1, 2]) await takeJob(jobs);
-  await publish(bus, "a.old", -HOUR_MS, { time });
+  await publish(bus, "b.old", -HOUR_MS, { time });
   assert.equal((await bus.prune({ keep: 0 })).events, 0);
 });
 
 Deno.test("prune keeps a new event that has the number of a passed one, after the index has lost rows", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
-  const finishJob = async () => {
+  {
     await using bus = new DirectoryBus(path, { sync: false });
-    const { id } = await bus.publish("a", "");
     await using jobs = bus.work("g");
+    await bus.publish("a", "");
     await (await takeJob(jobs)).ack();
-    return id;
-  };
-  await finishJob();
-  cpSync(`${path}/index`, `${directory.path}/older`, { recursive: true });
-  Deno.removeSync(`${path}/events/${await finishJob()}`);
+    cpSync(`${path}/index`, `${directory.path}/older`, { recursive: true });
+    const { id } = await bus.publish("a", "");
+    await (await takeJob(jobs)).ack();
+    Deno.removeSync(`${path}/events/${id}`);
+  }
   Deno.removeSync(`${path}/index`, { recursive: true });
   Deno.renameSync(`${directory.path}/older`, `${path}/index`);
   await using bus = new DirectoryBus(path, { sync: false });
