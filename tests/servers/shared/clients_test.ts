@@ -233,18 +233,6 @@ Deno.test("a hub counts the messages that it drops, also of a client that has le
   assert.match(await servers.readMetrics(), /^ollie_messages_dropped_total{interface="mqtt"} 2$/m);
 });
 
-Deno.test("a client that may read nothing cannot report a lag or a filter", async () => {
-  await using bus = await openBus("mem:");
-  await using served = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret sensor pub=temp") });
-  using socket = await RawWebSocket.connect(Number(new URL(served.url).port), {
-    headers: { authorization: "Bearer secret" },
-  });
-  await socket.say({ type: "__unread", payload: { time: "2026-01-01T00:00:00Z", topic: ["payroll.>"] } });
-  await socket.say({ type: "__ping" });
-  await socket.hear();
-  assert.deepEqual(served.hub.connections.map(({ behindMs, filters }) => [behindMs, filters]), [[0, []]]);
-});
-
 for (const store of ["dir:", "sqlite:"]) {
   Deno.test(`only a token for all topics sees the memory, the stored events and the free space of ${store}`, async () => {
     using directory = temporaryDirectory();

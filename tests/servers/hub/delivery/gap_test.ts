@@ -3,19 +3,14 @@ import assert from "node:assert/strict";
 import {
   DirectoryBus,
   HubBus,
-  MemoryBus,
   NinepBus,
-  type RawEvent,
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
-import {
-  PullSubscription,
-  type ReaderOptions,
-  REJECT_ON_LOSS,
-} from "../../../../lib/core/bus/subscription/subscription.ts";
-import { Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { REJECT_ON_LOSS } from "../../../../lib/core/bus/subscription/subscription.ts";
+import { Access, Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { getTraffic } from "../../../../lib/servers/shared/clients.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
@@ -25,6 +20,8 @@ import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { event } from "../../ninep/scripted.ts";
 import { EventStream } from "../event_stream.ts";
+import { GivenBus } from "../given_bus.ts";
+import { LocalClient, openHub } from "../local_client.ts";
 import { LocalHub } from "../local_hub.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { ScriptedHub } from "../scripted_hub.ts";
@@ -109,29 +106,6 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
   }
 });
 
-/** A subscription that returns the events and errors of the test. */
-class Given extends PullSubscription {
-  readonly #given: (RawEvent | Error)[] = [];
-
-  constructor(options: ReaderOptions) {
-    super(options);
-    this.markReady();
-  }
-
-  give(...given: (RawEvent | Error)[]): void {
-    this.#given.push(...given);
-    this.wake();
-  }
-
-  protected take(): RawEvent | undefined {
-    const next = this.#given.shift();
-    if (next instanceof Error) throw next;
-    return next;
-  }
-
-  protected release(): void {}
-}
-
 /** A directory bus that can keep the hub from reading on. */
 class HeldBus extends DirectoryBus {
   #held: Promise<void> | undefined;
@@ -159,17 +133,6 @@ class HeldBus extends DirectoryBus {
       this.#held = undefined;
       resolve();
     };
-  }
-}
-
-/** A bus whose subscriptions the test feeds. The first one is that of the hub. */
-class GivenBus extends MemoryBus {
-  readonly given: Given[] = [];
-
-  override subscribe(_filters: string | readonly string[], options: RawSubscribeOptions = {}): Given {
-    const given = new Given(options);
-    this.given.push(given);
-    return given;
   }
 }
 
@@ -203,6 +166,26 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   assert.deepEqual(log, [gap.message]);
   await hub.close();
   for (const port of [port2, other.port2]) port.close();
+});
+
+Deno.test("a hub delivers the events before a gap first, also to a client that gets no report", async () => {
+  await using bus = new GivenBus();
+  await using hub = await openHub(bus);
+  const client = new LocalClient(hub, Access.full());
+  client.say("__subscribe", { topic: "n" });
+  // The hub has buffered the event by the time it reads the gap.
+  await bus.given[0].give(event(names[0]), new GapError("bus", { after: names[0], until: last, topics: ["other"] }));
+  assert.equal(getTraffic(bus, "websocket").delivered, 1);
+});
+
+Deno.test("a live gap has the position after it", async () => {
+  await using bus = new GivenBus();
+  await using hub = await openHub(bus);
+  const client = new LocalClient(hub, Access.full());
+  client.say("__subscribe", { topic: "n" });
+  Object.defineProperty(bus.given[0], "position", { value: last.id });
+  await bus.given[0].give(new GapError("bus", { after: names[0], until: last }));
+  assert.equal((await client.hear("__gap")).position, last.id);
 });
 
 Deno.test("a live gap names only the topics that a client subscribed to, on the same connection", async () => {

@@ -5,6 +5,8 @@ import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { Access, type AddConnectionOptions, Hub } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { replaceMethod } from "../../../support/replace.ts";
+import { LocalClient, openHub } from "../local_client.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
 const RIGHTS = { name: "ann", publish: ["chat"], subscribe: ["chat"] };
@@ -71,6 +73,10 @@ const FAILURES: Record<
   [number, (login: ReturnType<typeof startLogin>, hub: Hub, socket: WebSocket) => unknown]
 > = {
   "its login is refused": [4401, (login) => login.resolve(undefined)],
+  "its login returns permissions that have expired": [
+    4401,
+    (login) => login.resolve(new Access({ ...RIGHTS, expires: 1 })),
+  ],
   "its login returns the row of a user": [4401, (login) => login.resolve(Object({ name: "ann" }))],
   "its login throws": [1013, (login) => login.reject(new Error("no database"))],
   "the hub closes during its login": [1013, (_, hub) => hub.close()],
@@ -119,6 +125,18 @@ Deno.test("the hub publishes the event of a client that has left during its logi
   assert.equal(host.hub.connections.length, 0, "a closed socket stays in the hub");
 });
 
+Deno.test("the hub drops the event of a client that has left and is logged out during its login", async () => {
+  await using host = startHost();
+  const login = startLogin();
+  const { client, socket } = await host.connect({ access: login.promise });
+  client[Symbol.dispose]();
+  await until("the close", () => host.hub.connections.length === 0);
+  await host.hub.changeAccess(socket, undefined);
+  login.resolve(ann);
+  await host.hub.waitUntilPublished(socket);
+  assert.equal(host.hub.stats.published, 0);
+});
+
 Deno.test("a Spoke whose Access expires logs in again, and stops once that login is refused", async () => {
   await using host = startHost("ollie.v1");
   await using spoke = new Spoke(host.url);
@@ -131,6 +149,21 @@ Deno.test("a Spoke whose Access expires logs in again, and stops once that login
   }
   host.hub.addConnection(await within(host.accept(), "a login"), { access: undefined });
   await assert.rejects(spoke.subscribe("chat").next(), { code: "forbidden" });
+});
+
+Deno.test("a connection expires with its present permissions, not with its earlier ones", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await openHub(bus);
+  const now = Date.now();
+  const brief = new Access({ ...RIGHTS, expires: now + 20 });
+  // The permissions must not expire before the changes, however slow the machine is.
+  const stoppedClock = replaceMethod(Date, "now", () => now);
+  const [extended, shortened] = [new LocalClient(hub, brief), new LocalClient(hub, ann)];
+  const changes = [hub.changeAccess(extended, ann), hub.changeAccess(shortened, brief)];
+  stoppedClock[Symbol.dispose]();
+  await Promise.all(changes);
+  await until("the expiry", () => shortened.closeCode !== undefined);
+  assert.deepEqual(await extended.settle(), []);
 });
 
 Deno.test("the hub applies the result of renewToken, unless it is a refusal", async () => {

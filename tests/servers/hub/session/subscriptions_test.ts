@@ -1,10 +1,19 @@
 /** The subscriptions of a client on the bus, when the client leaves during a replay. */
 import assert from "node:assert/strict";
-import { DirectoryBus, type RawSubscribeOptions, type RawSubscription } from "../../../../lib/backends/mod.ts";
+import {
+  DirectoryBus,
+  MemoryBus,
+  type RawSubscribeOptions,
+  type RawSubscription,
+} from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Access, Hub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { event } from "../../ninep/scripted.ts";
+import { FewFiltersLimiter, USER_FILTERS } from "../../shared/few_filters.ts";
+import { GivenBus } from "../given_bus.ts";
+import { LocalClient, openHub } from "../local_client.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 /** A directory bus that records which subscriptions have not been cancelled. */
@@ -106,7 +115,7 @@ Deno.test("a hub that is behind does not send the events of a finished subscript
   await yieldToEventLoop();
 });
 
-Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
+Deno.test("a replay reports nothing of a filter that was revoked, also once it is live", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });
   for (let i = 0; i < 8; i++) await bus.publish("garden", "x".repeat(500_000));
@@ -132,5 +141,41 @@ Deno.test("a replay does not report the lost events of a filter that was revoked
   Deno.removeSync(`${directory.path}/events/${removed.id}`);
   Deno.truncateSync(`${directory.path}/events/${oversized.id}`, 11 * 1024 * 1024);
   await readUntil("__live");
+  await bus.publish("hr.dismissed.dan", "");
+  await bus.publish("garden", "last");
+  await readUntil('"last"');
   assert.deepEqual(socket.frames.filter((frame) => frame.includes("dismissed")), []);
+});
+
+Deno.test("a client that may read nothing cannot report a lag or a filter", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await openHub(bus);
+  const client = new LocalClient(hub, new Access({ name: "sensor", publish: ["temp"] }));
+  client.say("__unread", { time: "2026-01-01T00:00:00Z", topic: ["payroll.>"] });
+  await until("a measurable age", () => Date.now() > Date.parse(hub.connections[0].since) + 1);
+  assert.deepEqual(hub.connections.map(({ behindMs, filters }) => [behindMs, filters]), [[0, []]]);
+});
+
+Deno.test("the connections of a user share one quota of filters", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await openHub(bus, { limiter: new FewFiltersLimiter() });
+  const refusals = [];
+  for (const name of ["ann", "bob", "ann"]) {
+    const client = new LocalClient(hub, new Access({ name, subscribe: USER_FILTERS }));
+    client.say("__subscribe", { topic: USER_FILTERS });
+    refusals.push((await client.settle()).map(({ payload }) => payload.code));
+  }
+  assert.deepEqual(refusals, [[], [], ["overloaded"]]);
+});
+
+Deno.test("a replayed event does not overtake a live one that the hub has buffered", async () => {
+  await using bus = new GivenBus();
+  await using hub = await openHub(bus);
+  const client = new LocalClient(hub, Access.full());
+  client.say("__subscribe", { topic: "n" });
+  client.say("__subscribe", { topic: "n", replay: "all", until: "2999-01-01T00:00:00Z" }, { ref: 1 });
+  await client.readThrough("__subscribed");
+  await bus.given[0].give(event("live"));
+  await bus.given[1].give(event("replayed"));
+  assert.deepEqual((await client.settle()).map(({ payload }) => payload), ["live", "replayed"]);
 });
