@@ -23,6 +23,8 @@ export class PacketClient implements Disposable {
   lastId = 0;
   /** Whether the server has resumed a session. */
   isSessionPresent = false;
+  /** The prefix of its reply topics, if it has asked for that. */
+  responseInformation: string | undefined;
 
   private constructor(connection: Deno.Conn, protocolVersion: number) {
     this.#connection = connection;
@@ -36,16 +38,17 @@ export class PacketClient implements Disposable {
     const client = new PacketClient(await open(url, mqtt.generate(connect)), connect.protocolVersion);
     using onFailure = new DisposableStack();
     onFailure.use(client);
-    const { reasonCode, returnCode, sessionPresent } = await client.next("connack");
+    const { reasonCode, returnCode, sessionPresent, properties } = await client.next("connack");
     assert.equal(reasonCode ?? returnCode, 0);
     onFailure.move();
     client.isSessionPresent = sessionPresent;
+    client.responseInformation = properties?.responseInformation;
     return client;
   }
 
-  /** Sends a small packet. */
-  async send(packet: mqtt.Packet): Promise<void> {
-    await this.#connection.write(mqtt.generate(packet, this.#options));
+  /** Sends small packets in one write. */
+  async send(...packets: mqtt.Packet[]): Promise<void> {
+    await this.#connection.write(Buffer.concat(packets.map((packet) => mqtt.generate(packet, this.#options))));
   }
 
   /** Returns the first unread packet of a type. */

@@ -1,15 +1,18 @@
-/** The messages of a restricted token keep their order, and its answers come to its inbox. */
+/** A restricted token over MQTT: its limits, the order of its messages, and the inbox for its answers. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import mqtt from "mqtt-packet";
-import { Tokens } from "../../../lib/servers/hub/mod.ts";
+import { ClientLimiter, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { reply } from "../../../mod.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { FewFiltersLimiter, USER_FILTERS } from "../shared/few_filters.ts";
 import { TestClient } from "./mqtt_client.ts";
+import { PacketClient } from "./packet_client.ts";
 import { open } from "./raw_client.ts";
+import { serveMemory } from "./served_directory.ts";
 
 Deno.test("the will of a restricted client comes after all its messages", async () => {
   using directory = temporaryDirectory();
@@ -46,4 +49,30 @@ Deno.test("an MQTT client gets an answer under its response information", async 
   await ann.client.publishAsync("double", "21", { qos: 1, properties: { responseTopic } });
   await reply(bus, (await take(requests, 1))[0], "42");
   assert.deepEqual(await ann.take(1), [`${responseTopic} 42`]);
+});
+
+Deno.test("the server refuses a connection beyond the limit of its user", async () => {
+  const tokens = await Tokens.parse("lamp lamp pub=state\ndoor door pub=state");
+  await using served = await serveMemory({ tokens, limiter: new ClientLimiter({ connections: 1 }), log() {} });
+  const connect = (token: string) => PacketClient.connect(served.url, { username: "x", password: Buffer.from(token) });
+  using _lamp = await connect("lamp");
+  using _door = await connect("door");
+  await assert.rejects(connect("lamp"), { actual: 0x97 });
+});
+
+Deno.test("the connections of a user share one quota of filters", async () => {
+  const tokens = await Tokens.parse("lamp lamp sub=>\ndoor door sub=>");
+  await using served = await serveMemory({ tokens, limiter: new FewFiltersLimiter(), log() {} });
+  using clients = new DisposableStack();
+  const answers = [];
+  for (const token of ["lamp", "door", "lamp"]) {
+    const client = clients.use(await PacketClient.connect(served.url, { username: "x", password: Buffer.from(token) }));
+    await client.send({
+      cmd: "subscribe",
+      messageId: 1,
+      subscriptions: USER_FILTERS.map((topic) => ({ topic, qos: 0 })),
+    });
+    answers.push((await client.next("suback")).granted.at(-1));
+  }
+  assert.deepEqual(answers, [0, 0, 0x97]);
 });
