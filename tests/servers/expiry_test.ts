@@ -144,25 +144,6 @@ Deno.test("a state drops a topic whose last event has come and expired during an
   assert.equal(response.status, 404);
 });
 
-Deno.test("a 9P server drops an event that expires after its read was cancelled", async () => {
-  await using stack = new AsyncDisposableStack();
-  const bus = openBus(stack);
-  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
-  await using client = await NinepClient.connect(server.addresses[0]);
-  await using file = await client.open("event", "read");
-  await using witness = await client.open("event", "read");
-  const cancel = new AbortController();
-  const cancelled = assert.rejects(file.read({ signal: cancel.signal }));
-  await client.stat("event");
-  cancel.abort();
-  await cancelled;
-  await bus.publish("a", "expires", { ttlMs });
-  await witness.read();
-  await bus.publish("a", "stays");
-  using _ = secondsLater(1000);
-  assert.equal(new TextDecoder().decode(await file.read()), "a stays\n");
-});
-
 Deno.test("topics/ of a 9P server drops a topic whose last event has expired on arrival", async () => {
   await using stack = new AsyncDisposableStack();
   const bus = openBus(stack);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../../lib/backends/ninep/client.ts";
 import { until } from "../../../support/deadline.ts";
+import { HeldAnswersBus } from "../../shared/held_answers.ts";
 import { serve } from "../transcript.ts";
 
 Deno.test("a 9P worker's output and reasons reach the attempts, and it learns of a cancel", async () => {
@@ -53,4 +54,35 @@ Deno.test("a 9P worker learns of a restart, and reads the job again", async () =
   await until("the stop", () => write("extend").then(() => false, ({ message }) => /^cancelled job/.test(message)));
   await write("release");
   assert.equal(new TextDecoder().decode(await file.read()), "n x\n");
+});
+
+Deno.test("a 9P worker's answer fails when the bus cannot record it, and the worker still has the job", async () => {
+  const bus = new HeldAnswersBus();
+  await using served = serve(bus);
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const file = await client.open("work/g", "readwrite");
+  const write = (line: string) => file.write(new TextEncoder().encode(line));
+  await write("n");
+  const { id } = await bus.publish("n", "x");
+  await file.read();
+  const commit = bus.hold();
+  const answering = write("done");
+  await client.stat("event");
+  commit.reject(new Error("the disk is full"));
+  await assert.rejects(answering);
+  await write("done");
+  assert.equal((await bus.groups.job("g", id))?.state, "done");
+});
+
+Deno.test("the attempt of a 9P worker does not count when its server stops", async () => {
+  await using served = serve();
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const file = await client.open("work/g", "readwrite");
+  await file.write(new TextEncoder().encode("n"));
+  const { id } = await served.bus.publish("n", "x");
+  await file.read();
+  await served.server.close();
+  const readJob = async () => await served.bus.groups?.job("g", id);
+  await until("the end of the attempt", async () => (await readJob())?.state !== "running");
+  assert.equal((await readJob())?.failures, 0);
 });

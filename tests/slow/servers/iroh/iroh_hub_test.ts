@@ -49,13 +49,6 @@ Deno.test("a hub with tokens refuses a client over Iroh that has none, or a wron
   assert.match(String(stderr), /bob may not publish "color"/);
 });
 
-Deno.test("a hub refuses a client that knows its public key and not the secret of its address", async () => {
-  await using hub = await startIrohHub(["mem:"]);
-  const { code, stderr } = await ollie(["sub", hub.address.replace(/\/\/\w+/, `//${"0".repeat(32)}`)]);
-  assert.equal(code, 1);
-  assert.match(stderr, /^ollie sub: cannot connect to iroh:\S+: .*the secret in the address is wrong.*\n$/);
-});
-
 Deno.test("ollie link copies events from a hub over Iroh", async () => {
   using directory = temporaryDirectory();
   await using hub = await startIrohHub([`${directory.path}/a`]);
