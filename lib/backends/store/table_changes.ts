@@ -185,13 +185,13 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
   }
 
   /**
-   * Adds the tombstone of an event that never had a row, in place of the earlier ones of its topic.
+   * Adds the tombstone of an event that never had a row, in place of its topic's ones with no later date (invariant 5).
    *
    * @param topic `undefined` stands for all topics
    */
   protected addTombstone(seq: number, key: string, topic: string | undefined): void {
     const [id] = topic === undefined ? [0] : this.#internTopics([{ topic }]);
-    this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
+    this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0 AND +key <= ?", id, key);
     this.#recordLastSeq(seq);
     // Any row may count as late.
     const insert = "INSERT INTO log (seq, key, topic, bytes, size, removed, late) VALUES (?1, ?2, ?3, 0, 0, ?1, true)";

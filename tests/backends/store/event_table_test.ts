@@ -169,6 +169,16 @@ Deno.test("the tombstone of an event that never had a row is a new removal, and 
   assert.equal(nameRows(readPage(table, "afterKey", table.ids.toKeyPrefix(toTime(3)), query)), "a1");
 });
 
+Deno.test("the tombstone of an event that never had a row replaces only those with an earlier date", () => {
+  using table = new Connection();
+  table.append("a@5");
+  table.remove(1);
+  table.removeUnseen("a", formatCopyId(toTime(1), 3));
+  assert.equal(nameRows(table.read()), "(a1) (a3)");
+  table.removeUnseen("a", formatCopyId(toTime(9), 4));
+  assert.equal(nameRows(table.read()), "(a4)");
+});
+
 Deno.test("an id has the number of its new event when it comes again after its removal", () => {
   using table = new Connection();
   const id = formatCopyId(toTime(2), 2);
