@@ -7,14 +7,14 @@ import { until, within } from "../../support/deadline.ts";
 import { awaitReady, takeTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { createSqliteError } from "../store/watched_disk.ts";
 import { cursorAtStart, make, nameAt, readStored } from "./bus_files.ts";
 import { moveEvent } from "./move_event.ts";
 import { blockListings, FollowerScene } from "./scripted_watch.ts";
 
 const [A, B] = [1, 2].map((time) => nameAt(time));
 
-const sqliteError = (message: string) => Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR" });
-const CORRUPT = sqliteError("database disk image is malformed");
+const CORRUPT = createSqliteError("damage");
 const MISSING = new Deno.errors.NotFound("a missing file");
 
 /** Makes a method of the index on disk fail some times. Each update calls `listIncomplete`. */
@@ -83,7 +83,7 @@ Deno.test("a subscriber waits with one warning when the index stays locked, whil
   using warnings = captureConsole("warn");
   await using bus = new DirectoryBus(path);
   await using early = await awaitReady(bus.subscribe("n"));
-  using lock = failIndex("listIncomplete", sqliteError("database is locked"));
+  using lock = failIndex("listIncomplete", createSqliteError("locked"));
   assert.equal((await bus.totals()).events, 0);
   await using late = await awaitReady(bus.subscribe("n"));
   moveEvent(path, A);

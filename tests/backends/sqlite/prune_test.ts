@@ -8,7 +8,8 @@ import type { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { takeJob } from "../../support/reading.ts";
-import { beforeEachCommit, createSqliteError } from "../store/work/commits.ts";
+import { createSqliteError } from "../store/watched_disk.ts";
+import { beforeEachCommit } from "../store/work/commits.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
 function countStored(sql: Sqlite): number {
@@ -65,7 +66,7 @@ test("prune removes nothing in a dry run", async (bus, path) => {
 test("prune fails, and counts no event, when its commit fails", async (bus, path) => {
   await bus.publish("a", "1");
   using _ = beforeEachCommit((sql) => {
-    if (countStored(sql) === 0) throw createSqliteError("out of memory");
+    if (countStored(sql) === 0) throw createSqliteError("no memory");
   });
   await assert.rejects(pruneDatabase(path, { keep: 0 }), /cannot prune .*: out of memory$/);
   assert.deepEqual(await readTexts(bus), ["1"]);
@@ -76,7 +77,7 @@ test("prune removes fewer events at once on a full disk, and reports that it cou
   let stored = 4;
   using _ = beforeEachCommit((sql) => {
     const remaining = countStored(sql);
-    if (stored - remaining > 2) throw createSqliteError("database or disk is full");
+    if (stored - remaining > 2) throw createSqliteError("full disk");
     stored = remaining;
   });
   const { events, unerasedReason = "" } = await bus.prune({ keep: 0 });

@@ -8,7 +8,8 @@ import type { RawWorkOptions } from "../../../../lib/core/work/work.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { beforeEachCommit, createSqliteError } from "./commits.ts";
+import { createSqliteError } from "../watched_disk.ts";
+import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
 const STEPS = 250;
@@ -138,7 +139,7 @@ async function runModel(rules: RawWorkOptions, seed: number): Promise<void> {
   await using onlyB = await awaitReady(other.work("g", "b:*", options));
   let commits = 0;
   using _rollbacks = beforeEachCommit(() => {
-    if (++commits % 17 === 0) throw createSqliteError("database is locked");
+    if (++commits % 17 === 0) throw createSqliteError("locked");
   });
   const publish = () => model.publish();
   const answer = () => model.answer();

@@ -14,8 +14,3 @@ export function beforeEachCommit(inspect: (sql: Sqlite) => void): Disposable {
     });
   });
 }
-
-/** Returns an error as SQLite throws it. */
-export function createSqliteError(message: "database is locked" | "database or disk is full" | "out of memory"): Error {
-  return Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR" });
-}

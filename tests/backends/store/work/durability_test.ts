@@ -8,7 +8,8 @@ import { within } from "../../../support/deadline.ts";
 import { awaitReady, storedTexts, take, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { skipTime } from "../../../support/turns.ts";
-import { beforeEachCommit, createSqliteError } from "./commits.ts";
+import { createSqliteError } from "../watched_disk.ts";
+import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -121,7 +122,7 @@ Deno.test("the end of each job is announced once, whichever commit of the announ
     const ids = (await bus.groups.jobs(group)).slice(1).map(({ id }) => id);
     let commits = 0;
     using _ = beforeEachCommit(() => {
-      if (++commits === failing) throw createSqliteError("out of memory");
+      if (++commits === failing) throw createSqliteError("no memory");
     });
     await bus.groups.cancel(group, ids);
     await (await awaitReady(bus.work(group))).return();
@@ -139,8 +140,8 @@ Deno.test("the ends of more jobs than one batch of announcements has are all ann
   assert.equal((await take(ends, 101)).length, 101);
 });
 
-for (const message of ["database is locked", "database or disk is full"] as const) {
-  Deno.test(`an answer is repeated until it is stored while SQLite reports "${message}"`, async () => {
+for (const error of [createSqliteError("locked"), createSqliteError("full disk")]) {
+  Deno.test(`an answer is repeated until it is stored while SQLite reports "${error.message}"`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openBus(directory.path);
     await using jobs = bus.work("g");
@@ -150,7 +151,7 @@ for (const message of ["database is locked", "database or disk is full"] as cons
       if (warnings.messages.length > 0) return;
       // The wait for the lock times out.
       skipTime(20_000);
-      throw createSqliteError(message);
+      throw error;
     });
     await job.ack();
     assert.match(warnings.messages.join(), /the work groups of .* are blocked/);
@@ -164,7 +165,7 @@ Deno.test("a claim gives out no job when its commit fails", async () => {
   await using failing = await awaitReady(bus.work("g"));
   {
     using _ = beforeEachCommit(() => {
-      throw createSqliteError("out of memory");
+      throw createSqliteError("no memory");
     });
     await assert.rejects(takeJob(failing), /out of memory/);
   }
