@@ -10,10 +10,10 @@ import { link } from "../../lib/core/link/link.ts";
 import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke, type SpokeEvent, type State } from "../../lib/spoke/mod.ts";
+import { secondsLater } from "../support/clock.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { skipTime } from "../support/turns.ts";
 import { RawWebSocket } from "./hub/raw_websocket.ts";
-import { secondsLater } from "./mqtt/packet_client.ts";
 
 const ttlMs = 600_000;
 

@@ -10,8 +10,8 @@ import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { readHistoryPage } from "../../../lib/servers/shared/history.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
+import { secondsLater } from "../../support/clock.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
-import { secondsLater } from "../../servers/mqtt/packet_client.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const ttlMs = 600_000;

@@ -4,9 +4,10 @@ import { NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { RefusedEventError } from "../../../mod.ts";
+import { secondsLater } from "../../support/clock.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { take, takeTexts } from "../../support/reading.ts";
-import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
+import { DURABLE, PacketClient } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
 
 const RETAINED = { headers: { retain: "true" } };

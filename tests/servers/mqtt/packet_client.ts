@@ -117,10 +117,3 @@ export class PacketClient implements Disposable {
     this.#connection[Symbol.dispose]();
   }
 }
-
-/** Moves `Date.now()` ahead until the end of the block. */
-export function secondsLater(seconds: number): Disposable {
-  const { now } = Date;
-  Date.now = () => now() + seconds * 1000;
-  return { [Symbol.dispose]: () => void (Date.now = now) };
-}

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { formatName, parseNameTime } from "../../../../lib/backends/store/event_name.ts";
 import type { PruneLimits } from "../../../../mod.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
@@ -33,9 +34,7 @@ Deno.test("prune keeps the present events when those dated in the future have la
 });
 
 Deno.test("prune removes an event dated in the future when a later arrival has been stored for too long", async () => {
-  const { now } = Date;
-  using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
-  Date.now = () => now() + 7_200_000;
+  using _clock = secondsLater(2 * 3600);
   assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT, [AHEAD[1]]], { olderThanMs: 3_600_000 }), [AHEAD[1]]);
 });
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type Jobs, MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import type { RawPublishOptions } from "../../../../lib/core/bus/bus.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { beforeEachCommit } from "./commits.ts";
@@ -52,9 +53,7 @@ Deno.test("a claim begins no attempt of an expired job", async () => {
     await publishMany(bus, 600, (id) => `brief:${id}`, { ttlMs: HOUR_MS });
     await bus.publish("lasting", "");
     await takeJob(jobs);
-    const { now } = Date;
-    using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
-    Date.now = () => now() + 2 * HOUR_MS;
+    using _clock = secondsLater(2 * 3600);
     assert.equal((await takeJob(jobs)).topic, "lasting");
   }
 });

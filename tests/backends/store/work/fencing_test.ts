@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import type { JobLease } from "../../../../lib/core/work/job.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -10,13 +11,6 @@ import { beforeEachCommit } from "./commits.ts";
 import { runSql } from "./database.ts";
 
 const HOUR_MS = 3_600_000;
-
-/** Moves the date until the end of the block. */
-function moveClock(ms: number): Disposable {
-  const { now } = Date;
-  Date.now = () => now() + ms;
-  return { [Symbol.dispose]: () => void (Date.now = now) };
-}
 
 /** Publishes an event, and leases its job in the group `g` for an hour. */
 async function leaseJob(bus: RawBus): Promise<JobLease> {
@@ -78,7 +72,7 @@ Deno.test("a job expires, and does not die, when its event expires and is remove
   using stack = new DisposableStack();
   const hook = stack.use(beforeEachCommit(() => {
     hook[Symbol.dispose]();
-    stack.use(moveClock(2 * HOUR_MS));
+    stack.use(secondsLater(2 * 3600));
     Deno.removeSync(`${directory.path}/events/${id}`);
   }));
   assert.equal((await takeJob(jobs)).text(), "lasting");
@@ -91,7 +85,7 @@ Deno.test("a lease changes neither another job nor the job of another group", as
   const [extended, expired] = [await leaseJob(bus), await leaseJob(bus)];
   assert.equal(await bus.groups.settle("other", extended, { type: "done" }), "lost");
   assert.equal(await bus.groups.settle("g", extended, { type: "extend", leaseMs: 3 * HOUR_MS }), "ok");
-  using _ = moveClock(2 * HOUR_MS);
+  using _ = secondsLater(2 * 3600);
   assert.equal(await bus.groups.settle("g", expired, { type: "done" }), "lost");
   assert.equal(await bus.groups.settle("g", extended, { type: "done" }), "ok");
 });
@@ -101,7 +95,7 @@ Deno.test("a lease is lost when it expires while its answer waits for a transact
   const lease = await leaseJob(bus);
   const { transaction } = Sqlite.prototype;
   using _ = replaceMethod(Sqlite.prototype, "transaction", function <Result>(this: Sqlite, change: () => Result) {
-    using _later = moveClock(2 * HOUR_MS);
+    using _later = secondsLater(2 * 3600);
     return (transaction<Result>).call(this, change);
   });
   assert.equal(await bus.groups.settle("g", lease, { type: "done" }), "lost");
@@ -110,8 +104,8 @@ Deno.test("a lease is lost when it expires while its answer waits for a transact
 Deno.test("a lease does not last longer when the clock is set back", async () => {
   await using bus = new MemoryBus();
   const lease = await leaseJob(bus);
-  using _back = moveClock(-24 * HOUR_MS);
+  using _back = secondsLater(-24 * 3600);
   assert.equal(await bus.groups.settle("g", lease, { type: "log", text: "", skipped: 0 }), "ok");
-  using _later = moveClock(2 * HOUR_MS);
+  using _later = secondsLater(2 * 3600);
   assert.equal(await bus.groups.settle("g", lease, { type: "done" }), "lost");
 });

@@ -4,6 +4,7 @@ import { mock } from "node:test";
 import { openRawBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { beforeEachCommit } from "./commits.ts";
@@ -12,11 +13,6 @@ const HOUR_MS = 3_600_000;
 
 function publishMany(bus: RawBus, length: number, toTopic: (number: number) => string) {
   return Promise.all(Array.from({ length }, (_, number) => bus.publish(toTopic(number), `${number}`)));
-}
-
-function advanceClock(ms: number): Disposable {
-  const { now } = Date;
-  return replaceMethod(Date, "now", () => now() + ms);
 }
 
 async function joinAndLeave(bus: RawBus, ...parameters: Parameters<RawBus["work"]>): Promise<void> {
@@ -35,7 +31,7 @@ for (const [kind, length] of [["sqlite:", 20_000], ["", 1200], ["mem:", 1200]] a
     await bus.groups!.drop("g", [dropped.id]);
     await bus.groups!.cancel("g", [cancelled.id]);
     const time = (await bus.groups!.job("g", oldest.id))?.time;
-    using _clock = advanceClock(2 * HOUR_MS);
+    using _clock = secondsLater(2 * 3600);
     const { mock: queries } = mock.method(Sqlite.prototype, "allArrays");
     const [status] = await bus.groups!.list().finally(() => queries.restore());
     assert.deepEqual([status.jobs.waiting, status.expired, status.oldest], [length - 1, 300, time]);
@@ -159,7 +155,7 @@ for (const [elapsedMs, turns] of [[0, "topic"], [HOUR_MS, "id"]] as const) {
     await joinAndLeave(bus, "g", "t0:*");
     await publishMany(bus, 41, (number) => number < 40 ? `t${number % 20}:ann` : "t0:bob");
     await (await takeJob(jobs)).ack();
-    using _clock = advanceClock(elapsedMs);
+    using _clock = secondsLater(elapsedMs / 1000);
     await joinAndLeave(bus, "g");
     const topics: string[] = [];
     while (topics.length < 40) {
@@ -180,7 +176,7 @@ Deno.test("a lost worker's slot is free after its grace period, while another jo
   await lost.return();
   await bus.publish("end", "", { priority: -100 });
   await (await takeJob(jobs)).ack();
-  using _clock = advanceClock(2 * HOUR_MS);
+  using _clock = secondsLater(2 * 3600);
   await bus.publish("end", "", { priority: -100 });
   assert.equal((await takeJob(jobs)).topic, "a:ann");
 });

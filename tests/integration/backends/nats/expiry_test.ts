@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { RawSubscribeOptions } from "../../../../lib/core/bus/bus.ts";
-import { secondsLater } from "../../../servers/mqtt/packet_client.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../support/reading.ts";

@@ -4,7 +4,7 @@ import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import type { PrunePolicy } from "../../../../mod.ts";
-import { secondsLater } from "../../../servers/mqtt/packet_client.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { awaitReady, REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";

@@ -5,7 +5,7 @@ import { RETAIN_HEADER } from "../../../../lib/core/event/headers.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { BatchCache, createFrame, createFrameList, FrameCache } from "../../../../lib/servers/hub/delivery/frames.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
-import { secondsLater } from "../../mqtt/packet_client.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 function createQueue(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { Access } from "../../../../lib/servers/hub/mod.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { secondsLater } from "../../mqtt/packet_client.ts";
 import { LocalClient, openHub } from "../local_client.ts";
 import type { Heard } from "../raw_websocket.ts";
 import { afterRead } from "./after_read.ts";

@@ -1,8 +1,8 @@
 /** An event that expires while the server holds it for a fid. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../../lib/backends/ninep/client.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { within } from "../../../support/deadline.ts";
-import { secondsLater } from "../../mqtt/packet_client.ts";
 import { serve } from "../transcript.ts";
 
 const ttlMs = 600_000;
