@@ -2,13 +2,12 @@
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { GapError, UnreadableEventError } from "../../../lib/core/event/errors.ts";
-import { Visitor } from "../../../lib/servers/auth/visitor.ts";
 import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
 import { Access, ClientLimiter, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { ClientRecord, Traffic } from "../../../lib/servers/shared/clients.ts";
 import { within } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { ask, bearer } from "../auth/access_requests.ts";
+import { createVisitor } from "../auth/visitors.ts";
 import { LocalHub } from "../hub/local_hub.ts";
 import "../hub/routes/permissions_test.ts";
 
@@ -78,8 +77,7 @@ Deno.test("the open responses of a user share a limit of filters", async () => {
   const responses = new ActiveResponses(() => {});
   const limiter = new ClientLimiter();
   const open = (name: string) => {
-    const record = new ClientRecord(new Traffic("http"));
-    const visitor = new Visitor({ bus, limiter, record, access: new Access({ name }) });
+    const visitor = createVisitor(bus, new Access({ name }), { limiter });
     const filters = Array<string>(visitor.user?.maxFilters ?? 0).fill("chat");
     responses.add({ visitor, kind: "stream", filters }, () => ({ end() {} }));
   };

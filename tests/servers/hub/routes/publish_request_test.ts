@@ -10,7 +10,7 @@ import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
-import { createOpenVisitor } from "../../auth/open_visitor.ts";
+import { createVisitor } from "../../auth/visitors.ts";
 import { transportOption } from "../transport.ts";
 import { RecordingBus } from "./recording_bus.ts";
 
@@ -118,7 +118,7 @@ Deno.test("a token must allow to publish the type of a CloudEvent", async () => 
 
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
   await using bus = new MemoryBus();
-  const visitor = createOpenVisitor(bus);
+  const visitor = createVisitor(bus, undefined);
   const limits = { maxBytes: 100_000, memory: new MemoryBudget(150_000) };
   const read = () =>
     readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), visitor, limits);
