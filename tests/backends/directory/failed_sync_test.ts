@@ -3,21 +3,16 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
+import { replaceSyncs } from "../../support/disk_steps.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { replace } from "./scripted_watch.ts";
 
 /** Fails each sync of `events/`, as a disk with an I/O error does. */
-function failSyncs(bus: string, onFailure = () => {}): Disposable {
-  const { openSync } = Deno;
-  const fail = () => {
+function failEventSyncs(bus: string, onFailure = () => {}): Disposable {
+  return replaceSyncs(bus, (path) => {
+    if (path !== "events") return;
     onFailure();
-    return Promise.reject(new Error("Input/output error (os error 5)"));
-  };
-  return replace("openSync", (path, options) => {
-    const file = openSync(path, options);
-    if (path === `${bus}/events`) file.sync = fail;
-    return file;
+    throw new Error("Input/output error (os error 5)");
   });
 }
 
@@ -30,7 +25,7 @@ Deno.test("a subscriber and a worker outlast a failed sync, and receive its even
   const receiving = Promise.all([takeTexts(events, 1), takeJob(jobs).then((job) => job.text())]);
   {
     let failures = 0;
-    using _ = failSyncs(directory.path, () => failures++);
+    using _ = failEventSyncs(directory.path, () => failures++);
     await assert.rejects(bus.publish("n", "1"), { code: "unknown-outcome" });
     assert.equal(await Promise.race([receiving, until("several attempts", () => failures > 5)]), undefined);
   }
@@ -45,7 +40,7 @@ Deno.test("a subscriber and a worker that begin while syncs fail start after the
   using _warnings = captureConsole("warn");
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", "stored");
-  using failure = failSyncs(directory.path);
+  using failure = failEventSyncs(directory.path);
   await using events = bus.subscribe("n");
   await using jobs = bus.work("g", "n", { from: "now" });
   await until("the database", () => Array.from(Deno.readDirSync(directory.path)).some(({ name }) => name === "work"));

@@ -101,7 +101,7 @@ Deno.test("a failure after a lost answer is an unknown outcome, also for the res
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
   const series = {};
-  const results = Promise.allSettled([
+  const codes = listCodes([
     bus.enqueue("n", "1", {}, series),
     bus.enqueue("n", "2", {}, series),
     bus.publish("n", "3"),
@@ -113,8 +113,7 @@ Deno.test("a failure after a lost answer is an unknown outcome, also for the res
   const [locked, , refused] = [await peer.next(), await peer.next(), await peer.next()];
   peer.send({ type: "__error", payload: { ref: locked.ref, code: "failed", reason: "the database is locked" } });
   peer.send({ type: "__error", payload: { ref: refused.ref, code: "forbidden", reason: "no", refused: true } });
-  const codes = (await results).map((result) => result.status === "rejected" && result.reason.code);
-  assert.deepEqual(codes, Array(3).fill("unknown-outcome"));
+  assert.deepEqual(await codes, Array(3).fill("unknown-outcome"));
 });
 
 Deno.test("a client sends no event 1024 beyond the oldest unanswered one", async () => {
