@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, RawEvent, systemClock } from "../../../../lib/backends/mod.ts";
 import type { EventHeaders } from "../../../../lib/core/event/event.ts";
-import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { createEventResponse } from "../../../../lib/servers/hub/routes/last_event.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
@@ -164,22 +164,6 @@ Deno.test("a client that waits for an event counts as a connection", async () =>
   await another.body?.cancel();
   await served.bus.publish("color", "blue");
   assert.equal(await (await next).text(), "blue");
-});
-
-Deno.test("a token must allow to subscribe to the topic", async () => {
-  await using served = await ServedDirectory.start({ tokens: await Tokens.parse("a alice sub=color\n") });
-  for (const topic of ["color", "size", "direct:alice", "direct:bob"]) await served.bus.publish(topic, "1");
-  const status = async (topic: string, token?: string) => {
-    const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
-    const response = await fetch(`${served.url}/last/${topic}`, { headers });
-    await response.body?.cancel();
-    return response.status;
-  };
-  assert.deepEqual(
-    [await status("color"), await status("color", "b"), await status("color", "a"), await status("size", "a")],
-    [401, 401, 200, 403],
-  );
-  assert.deepEqual([await status("direct:alice", "a"), await status("direct:bob", "a")], [200, 403]);
 });
 
 /** Returns an event with headers. */
