@@ -1,5 +1,5 @@
 /**
- * What an {@linkcode EventTable} has for each topic: its newest event, its retained one, and its counts. A generator
+ * Finds the newest event, the retained one, and the counts of each topic in an {@linkcode EventTable}. A generator
  * yields after each short step, so that its caller can pause. The invariants are listed in `log.ts`.
  *
  * @module
@@ -17,7 +17,7 @@ const MAX_EMPTY_TOPICS = 100_000;
 
 const COUNT_EXPIRED = "SELECT topic, count(*), sum(bytes) FROM log INDEXED BY expiring WHERE expires <= ? GROUP BY 1";
 
-/** Whether all events of a topic count, or only the retained ones. */
+/** The events of a topic that count: all, or only the retained ones. */
 export type Scope = "all" | "retained";
 
 // The newest events.
@@ -67,7 +67,7 @@ export function* findLatestOf(
   return rows;
 }
 
-/** Returns the newest stored event of each of some topics, even if expired. */
+/** Returns the newest stored event of each of some topics. Without `expiredBy`, it may have expired. */
 export function* findNewest(table: EventTable, topics: ReadonlySet<number>, query: EndQuery): Steps<Row[]> {
   const newest = yield* findEnds(table, topics, "beforeKey", MAX_KEY, query);
   if (!table.hasLateEvents) return [...newest.values()];
