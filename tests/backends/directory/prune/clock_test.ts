@@ -1,10 +1,11 @@
-/** Prune after a clock was ahead. */
+/** Prune after a clock was ahead, and while the clock advances. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { formatName, parseNameTime } from "../../../../lib/backends/store/event_name.ts";
 import type { PruneLimits } from "../../../../mod.ts";
 import { secondsLater } from "../../../support/clock.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
+import { awaitReady } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
 
@@ -63,4 +64,20 @@ Deno.test("the summary names the last arrival as pruned when an earlier one was 
   }
   await using bus = new DirectoryBus(path);
   assert.equal((await bus.totals()).pruned, parseNameTime(nameAt(0)));
+});
+
+Deno.test("a forced prune records an event as an expired job when it expires during the run", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await (await awaitReady(bus.work("g", "n"))).return();
+  await bus.publish("first", "");
+  const { id } = await bus.publish("n", "", { ttlMs: 600_000 });
+  await bus.publish("n", "never expires");
+  using clocks = new DisposableStack();
+  await bus.prune({
+    rules: [{ filter: "first", keep: 0 }, { keep: 0 }],
+    force: true,
+    onProgress: ({ phase }) => void (phase === "removing" && clocks.use(secondsLater(1000))),
+  });
+  assert.deepEqual([listNames(directory.path), (await bus.groups.job("g", id))?.state], [[], "expired"]);
 });

@@ -1,11 +1,13 @@
 /** What prune leaves for the sake of the work groups, the ledger and a move. */
 import assert from "node:assert/strict";
+import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { FENCE_FILE, formatFence } from "../../../../lib/backends/store/move/fence.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
 import { replaceSyncs } from "../../../support/disk_steps.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { awaitReady } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt, refuseRenames, toEventKey } from "../bus_files.ts";
 
@@ -41,6 +43,25 @@ Deno.test("prune removes no event when it cannot read the work groups", async ()
   Deno.mkdirSync(`${path}/work`);
   damageDatabase(path);
   await assert.rejects(pruneDirectory(path, { keep: 0 }), /cannot read its work groups/);
+  assert.deepEqual(listNames(path), [nameAt(0)]);
+});
+
+Deno.test("prune keeps a late event for a group when the shared index has no space for that event", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  {
+    await using bus = new DirectoryBus(path);
+    await bus.publish("other", "");
+    await (await awaitReady(bus.work("g", "n", { from: "now" }))).return();
+  }
+  // Only the shared index shows that this event has arrived after the group began.
+  make(path, [nameAt(0)]);
+  const { add } = EventIndex.prototype;
+  using _ = replaceMethod(EventIndex.prototype, "add", function (this: EventIndex, names, ownEvents) {
+    if (this.database.directory === undefined || !names.includes(nameAt(0))) return add.call(this, names, ownEvents);
+    throw Object.assign(new Error("database or disk is full"), { code: "ERR_SQLITE_ERROR" });
+  });
+  await pruneDirectory(path, { keep: 0 });
   assert.deepEqual(listNames(path), [nameAt(0)]);
 });
 
