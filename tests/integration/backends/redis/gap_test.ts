@@ -55,6 +55,14 @@ Deno.test("events older than an age are removed, and a subscriber that has recei
   assert.equal(await read(bus, { after: id }), "");
 });
 
+Deno.test("retention removes no event that is within its limits", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url(), { retention: { keep: 2, olderThanMs: 3_600_000 } });
+  // The first event starts a removal, which the server runs before it stores the second.
+  await publish(bus, 2);
+  assert.equal(await read(bus, "start"), "1 2");
+});
+
 Deno.test("retention removes old events also while its bus publishes none", async () => {
   await using server = await TestRedis.start();
   await using limited = new RedisBus(server.url(), { retention: { keep: 2, olderThanMs: 3_600_000 } });

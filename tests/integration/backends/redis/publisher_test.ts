@@ -121,6 +121,20 @@ Deno.test("an error of Redis after a lost reply is an unknown outcome", async ()
   assert.deepEqual(await storedTexts(bus), ["1", "2"]);
 });
 
+Deno.test("a publisher does not send a chained event after an earlier one has failed", async () => {
+  await using redis = await TestRedis.start();
+  await redis.run("ACL", "SETUSER", "default", "resetchannels");
+  const server = new RedisServer(new Topology(parseRedisAddress(redis.url(""))));
+  const options = { maxBytes: Infinity, channels: true, retention: undefined };
+  const publisher = new RedisPublisher(server, new StreamKeys("a"), options);
+  // The second event is too long for the first batch.
+  const published = [1, 1024 * 1024].map((size) => publisher.publish("n", new Uint8Array(size), { isChained: true }));
+  await Promise.all(published.map((result) => assert.rejects(result, /does not allow the channel/)));
+  await publisher.close();
+  server.close();
+  assert.equal(await redis.run("XLEN", "a"), "1");
+});
+
 Deno.test("a stream remembers each idempotency key of a batch for its own window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { channels: true });
@@ -169,6 +183,14 @@ Deno.test("a receipt counts in the next period, and an idempotency key only with
   const backdate = "redis.call('HSET', KEYS[1], redis.call('HKEYS', KEYS[1])[1], ARGV[1])";
   await redis.run("EVAL", backdate, "1", hash, `${Date.now() - 125_000}-0`);
   assert.equal((await bus.publish("n", "", options[0])).duplicate, undefined);
+});
+
+Deno.test("a stream refuses a retry whose receipt may have expired", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"));
+  const producer = { id: "p", sequence: 0, oldest: 0, firstSentAt: Date.now() - 3_600_000 };
+  await assert.rejects(() => bus.publish("n", "", { producer }), { code: "unknown-outcome" });
+  assert.deepEqual(await storedTexts(bus), []);
 });
 
 Deno.test("a user who may not expire receipts stores no event", async () => {
