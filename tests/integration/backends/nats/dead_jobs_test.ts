@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { secondsLater } from "../../../support/clock.ts";
+import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { awaitReady, storedTexts, takeJob } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -64,9 +66,28 @@ testOnNats("the retry of a pruned job names a command that publishes it again", 
   assert.deepEqual([retried.text(), republished.text(), republished.headers], ["bad 2", "bad 1", { to: "ann" }]);
 });
 
-testOnNats("a dead job can be retried while another group keeps its event", STREAM, async (bus) => {
-  await (await awaitReady(bus.work("slow", "mail"))).return();
+for (const state of ["waiting", "running"]) {
+  testOnNats(`a dead job can be retried while its event is a ${state} job of another group`, STREAM, async (bus) => {
+    await (await awaitReady(bus.work("slow", "mail"))).return();
+    await sendMails(bus, "bad", "good");
+    await using jobs = state === "running" ? bus.work("slow") : undefined;
+    await jobs?.next();
+    assert.equal((await bus.prune({ keep: 1 })).events, 0);
+    assert.equal(await bus.groups?.retry("g"), 1);
+  });
+}
+
+testOnNats("a dead job can be retried after a dry run has passed it", STREAM, async (bus) => {
   await sendMails(bus, "bad", "good");
+  assert.equal((await bus.prune({ keep: 1, dryRun: true })).events, 1);
+  assert.equal(await bus.groups?.retry("g"), 1);
+});
+
+testOnNats("a dead job within the limits can be retried while an earlier job is running", STREAM, async (bus) => {
+  for (const text of ["running", "bad"]) await bus.publish("mail", text);
+  await using jobs = bus.work("g");
+  await takeJob(jobs);
+  await (await takeJob(jobs)).fail();
   assert.equal((await bus.prune({ keep: 1 })).events, 0);
   assert.equal(await bus.groups?.retry("g"), 1);
 });
@@ -104,7 +125,7 @@ testOnNats("prune keeps a job that is leased for its last attempt", STREAM, asyn
   await using jobs = bus.work("g", "mail", { retries: 0 });
   await (await takeJob(jobs)).perform({ type: "lease", secret: "s", leaseMs: 600_000 });
   await publishTicks(bus, 1);
-  assert.equal((await bus.prune({ keep: 1 })).events, 0);
+  for (const dryRun of [true, false]) assert.equal((await bus.prune({ keep: 1, dryRun })).events, 0);
 });
 
 testOnNats("drop removes the copy of a dead job's event", STREAM, async (bus, server) => {
@@ -154,6 +175,29 @@ if (NatsServer.program === "nats-server-current") {
     assert.deepEqual(await readDeadTexts(bus), ["bad"]);
   });
 
+  testOnNats("a dead job of another rule can be retried while later events are waiting jobs", STREAM, async (bus) => {
+    await bus.publish("mail", "bad");
+    await publishTicks(bus, 2);
+    for (const [group, answers] of [["slow", ["fail"]], ["fast", ["fail", "ack", "ack"]]] as const) {
+      await using jobs = bus.work(group);
+      for (const answer of answers) await (await takeJob(jobs))[answer]();
+    }
+    assert.equal((await bus.prune({ filter: "tick", keep: 1 })).events, 0);
+    for (const group of ["slow", "fast"]) assert.equal(await bus.groups?.retry(group), 1);
+  });
+
+  testOnNats("an erasure spares the dead job of an event that is published meanwhile", STREAM, async (bus) => {
+    await sendMails(bus, "bad 1");
+    const { purge } = Stream.prototype;
+    using _ = replaceMethod(Stream.prototype, "purge", async function (this: Stream, options) {
+      const hasPurged = await purge.call(this, options);
+      if (this.name === "EVENTS") await sendMails(bus, "bad 2");
+      return hasPurged;
+    });
+    await bus.prune({ filter: ">", keep: 0, force: true });
+    assert.deepEqual(await readDeadTexts(bus), ["bad 2"]);
+  });
+
   testOnNats("an erasure removes dead jobs and their copies only by force", STREAM, async (bus, server) => {
     await sendMails(bus, "bad".repeat(10_000), "bad".repeat(10_000));
     await bus.prune({ keep: 1 });
@@ -161,6 +205,8 @@ if (NatsServer.program === "nats-server-current") {
     const { code, stderr } = await ollie(erase);
     assert.deepEqual([code, (await storedTexts(bus)).length], [1, 1]);
     assert.match(stderr, /add --force/);
+    await bus.prune({ filter: "mail", keep: 0, force: true, dryRun: true });
+    assert.equal((await readDeadTexts(bus)).length, 2);
     await succeed(...erase, "--force");
     assert.deepEqual(await readDeadTexts(bus), []);
     assert(await measureRecords(server) < 1000);

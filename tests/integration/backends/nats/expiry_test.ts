@@ -72,6 +72,14 @@ testOnNats("a job whose event a prune has removed still counts as expired", STRE
   for (let listings = 0; listings < 2; listings++) assert.deepEqual(await countJobs(bus), { expired: 2 });
 });
 
+testOnNats("a job counts as expired when a prune removes it with a thousand later events", STREAM, async (bus) => {
+  await (await awaitReady(bus.work("g", "n"))).return();
+  await bus.publish("n", "", { ttlMs: 0 });
+  await Promise.all(Array.from({ length: 1100 }, () => bus.publish("other", "")));
+  assert.equal((await bus.prune({ keep: 1, force: true })).events, 1100);
+  assert.deepEqual(await countJobs(bus), { expired: 1 });
+});
+
 testOnNats("a worker ends a retrying job when it expires, before the retry is due", STREAM, async (bus, server) => {
   await using jobs = await awaitReady(bus.work("g", "n"));
   const next = takeJob(jobs);

@@ -5,7 +5,7 @@ import { openRawBus, type RawSubscribeOptions } from "../../../../lib/backends/m
 import type { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening, succeed } from "../../../support/ollie.ts";
-import { takeTexts } from "../../../support/reading.ts";
+import { storedTexts, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -184,16 +184,18 @@ Deno.test("a subscriber that has begun after lost events of other topics gets th
   assert.deepEqual((await client.read(second)).filter((text) => text !== "GAP"), listTexts("new", 7));
 });
 
-Deno.test("a subscriber gets one gap and all new events if the stream loses events during its replay", async () => {
-  await using server = await startBackedUpServer();
-  await server.publish(listTexts("lost", 1000));
-  await using client = await connect(server.url, "directly");
-  await using events = client.subscribe({ from: "start", until: "now" });
-  await takeTexts(events, 4);
-  await server.restore(listTexts("new", 100));
-  const received = await client.read(events);
-  assert.deepEqual(received.filter((text) => !text.startsWith("lost")), ["GAP", ...listTexts("new", 100)]);
-});
+for (const count of [100, 1100]) {
+  Deno.test(`a subscriber gets one gap and all ${count} new events if 1000 are lost during its replay`, async () => {
+    await using server = await startBackedUpServer();
+    await server.publish(listTexts("lost", 1000));
+    await using client = await connect(server.url, "directly");
+    await using events = client.subscribe({ from: "start", until: "now" });
+    await takeTexts(events, 4);
+    await server.restore(listTexts("new", count));
+    const received = await client.read(events);
+    assert.deepEqual(received.filter((text) => !text.startsWith("lost")), ["GAP", ...listTexts("new", count)]);
+  });
+}
 
 Deno.test("a subscriber gets a gap and all stored events after an id beyond the end of the stream", async () => {
   await using server = await startBackedUpServer();
@@ -202,6 +204,40 @@ Deno.test("a subscriber gets a gap and all stored events after an id beyond the 
   await using client = await connect(server.url, "directly");
   const received = await client.read(client.subscribe({ from: { after }, until: "now" }));
   assert.deepEqual(received, ["GAP", ...listTexts("kept", 3), "new"]);
+});
+
+Deno.test("a subscriber gets a gap when its last event is pruned, and those that it has passed are lost", async () => {
+  await using server = await startBackedUpServer();
+  const [{ id }] = await server.publish(["lost"]);
+  await server.publish(listTexts("lost", 4), "other");
+  // The position of a live subscriber after a heartbeat.
+  const after = `${id}@${Date.now()}000000~8`;
+  await server.restore(listTexts("new", 3));
+  await succeed("prune", "--keep", "1", server.url);
+  await using client = await connect(server.url, "directly");
+  assert.deepEqual(await client.read(client.subscribe({ from: { after }, until: "now" })), ["GAP", "new 2"]);
+});
+
+Deno.test("a subscriber gets a gap and all stored events when the server's clock was set back, too", async () => {
+  await using server = await startBackedUpServer();
+  const { id } = (await server.publish(listTexts("lost", 2)))[1];
+  // The position of that event, had the server's clock been an hour ahead.
+  const after = `${id}@${Date.now() + 3_600_000}000000`;
+  await server.restore(listTexts("new", 3));
+  await using client = await connect(server.url, "directly");
+  const received = await client.read(client.subscribe({ from: { after }, until: "now" }));
+  assert.deepEqual(received, ["GAP", ...listTexts("kept", 3), ...listTexts("new", 3)]);
+});
+
+Deno.test("retention counts the events again after its server has lost the last ones", async () => {
+  await using server = await startBackedUpServer();
+  await using bus = await NatsBus.open(server.url, { ...STREAM, retention: { keep: 4 }, log() {} });
+  const waitForOldest = (text: string) =>
+    until(`the removals before ${text}`, async () => (await storedTexts(bus).catch(() => []))[0] === text);
+  await server.publish(listTexts("lost", 5));
+  await waitForOldest("lost 1");
+  await server.restore(listTexts("new", 4));
+  await waitForOldest("new 0");
 });
 
 Deno.test("a subscriber gets no gap error if its server comes back with all events", async () => {

@@ -1,6 +1,7 @@
 /** `--retention` and `ollie prune` on a stream. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import type { PrunePolicy } from "../../../../mod.ts";
@@ -8,6 +9,8 @@ import { secondsLater } from "../../../support/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { awaitReady, REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
+import { skipTime } from "../../../support/turns.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -58,6 +61,13 @@ if (NatsServer.program === "nats-server") {
     const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
     assert.deepEqual([stdout, stderr], ["removed 2 events (518 bytes)\n", ""]);
     assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  });
+
+  testOnNats("prune with a filter spares an older event before thousands that match", STREAM, async (bus) => {
+    await bus.publish("kept", "kept");
+    await publishMany(bus, "n", 2100);
+    await bus.prune({ filter: "n", keep: 1 });
+    assert.deepEqual(await storedTexts(bus), ["2099", "kept"]);
   });
 
   testOnNats("keep: 0 with a filter also removes the copy of a retained event", STREAM, async (bus) => {
@@ -215,13 +225,31 @@ for (const [kind, filters] of Object.entries(GROUP_FILTERS)) {
   });
 }
 
-testOnNats("prune stops at a waiting job among thousands of other events", STREAM, async (bus) => {
-  await (await awaitReady(bus.work("g", "job"))).return();
-  await publishMany(bus, "n", 2500);
-  await bus.publish("job", "");
-  await publishMany(bus, "n", 2500);
-  const { events, unfinished } = await bus.prune({ keep: 1 });
-  assert.deepEqual([events, unfinished], [2500, 2500]);
+for (const state of ["waiting", "running"]) {
+  testOnNats(`prune stops at a ${state} job among thousands of other events`, STREAM, async (bus) => {
+    for (const name of ["idle", "job"]) await (await awaitReady(bus.work(name, name))).return();
+    // The job is the last event of the second chunk.
+    await publishMany(bus, "n", 2047);
+    await bus.publish("job", "");
+    await publishMany(bus, "n", 2500);
+    await using jobs = state === "running" ? bus.work("job") : undefined;
+    await jobs?.next();
+    const { events, unfinished } = await bus.prune({ keep: 1 });
+    assert.deepEqual([events, unfinished], [2047, 2500]);
+  });
+}
+
+testOnNats("a long prune spares the jobs of a group that is created meanwhile", STREAM, async (bus) => {
+  await publishMany(bus, "n", 1024);
+  await bus.publish("job", "job");
+  const { purge } = Stream.prototype;
+  using _ = replaceMethod(Stream.prototype, "purge", async function (this: Stream, options) {
+    await (await awaitReady(bus.work("g", "job"))).return();
+    skipTime(2000);
+    return await purge.call(this, options);
+  });
+  await bus.prune({ keep: 0 });
+  assert.deepEqual(await storedTexts(bus), ["job"]);
 });
 
 testOnNats("prune spares the jobs of a bus whose prefix begins with its own", STREAM, async (bus, server) => {
@@ -233,12 +261,23 @@ testOnNats("prune spares the jobs of a bus whose prefix begins with its own", ST
   assert.deepEqual(await storedTexts(bus), ["job"]);
 });
 
+testOnNats("the dead job of a bus with a longer prefix fills the rule of its events", STREAM, async (bus, server) => {
+  await bus.ping();
+  await using part = new NatsBus(server.url("ollie.part"), STREAM);
+  await part.publish("n", "job");
+  await using jobs = part.work("g");
+  await (await takeJob(jobs)).fail();
+  await publishMany(bus, "other", 30);
+  await using limited = await openWithRetention(server, { keep: 10 });
+  await until("a full rule", () => limited.upkeep?.findFullRule("other") !== undefined);
+});
+
 testOnNats("prune does not delay a job that waits for its next attempt", STREAM, async (bus) => {
-  await bus.publish("other", "");
+  await publishMany(bus, "other", 1025);
   for (const text of ["released", "next"]) await bus.publish("n", text);
   await using jobs = bus.work("g", "n");
   await (await takeJob(jobs)).release();
-  assert.equal((await bus.prune({ keep: 0 })).events, 1);
+  assert.equal((await bus.prune({ keep: 0 })).events, 1025);
   assert.equal((await takeJob(jobs)).text(), "released");
 });
 
@@ -269,16 +308,17 @@ testOnNats("a hub's retention keeps the waiting jobs until they are done, and wa
   await waitForCount(server, 10);
 });
 
-testOnNats("retention stays behind the reader of a server", STREAM, async (bus, server) => {
+testOnNats("retention stays behind the slowest reader of its servers", STREAM, async (bus, server) => {
   await publishSix(bus);
   await using limited = await openWithRetention(server, { keep: 6 });
   let { id: position } = await bus.publish("n", "read");
   using _ = limited.upkeep?.addServer(() => position);
   const { id: last } = await bus.publish("n", "unread");
-  await publishMany(bus, "n", 20);
-  await waitForCount(server, 21);
+  using _faster = limited.upkeep?.addServer(() => last);
+  await publishMany(bus, "n", 1100);
+  await waitForCount(server, 1101);
   position = last;
-  await waitForCount(server, 20);
+  await waitForCount(server, 1100);
 });
 
 testOnNats("retention removes old and expired events while none arrive", STREAM, async (bus, server) => {

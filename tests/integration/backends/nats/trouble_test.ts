@@ -314,6 +314,18 @@ testOnNats("a new subscription misses no event after its stream was created agai
   assert.deepEqual(await takeTexts(events, 2), ["4", "5"]);
 });
 
+testOnNats("a publish returns the id of its event after its stream was created again", async (server) => {
+  await using bus = new NatsBus(server.url(), STREAM);
+  await bus.publish("n", "1");
+  await server.administer(async ({ streams }) => {
+    await streams.delete("EVENTS");
+    await streams.add({ name: "EVENTS", subjects: ["ollie.>"] });
+  });
+  const { id } = await bus.publish("n", "2");
+  await using events = bus.subscribe("n", { from: "start" });
+  assert.equal((await take(events, 1))[0].id, id);
+});
+
 testOnNats("events keep their order while their stream does not take them for a moment", async (server) => {
   await using bus = new NatsBus(server.url(), STREAM);
   await bus.identity();

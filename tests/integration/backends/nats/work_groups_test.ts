@@ -1,10 +1,13 @@
 /** Work groups on a real server: workers and servers that are killed or stopped, dead jobs, and requests. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { JobRecords } from "../../../../lib/backends/nats/work/job_records.ts";
 import type { Jobs, RawBus, RawJob } from "../../../../lib/backends/mod.ts";
+import { sleep } from "../../../../lib/platform/async/timers.ts";
 import { reply } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -123,6 +126,47 @@ testOnNats(
     assert.equal((await take(jobs)).attempt, 2);
   },
 );
+
+testOnNats("a late retry does not reach the job with its number in a new stream", STREAM, async (bus, server) => {
+  await bus.publish("n", "old");
+  await using jobs = bus.work("g", "n");
+  const old = await take(jobs);
+  const [written, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const { write } = JobRecords.prototype;
+  using _ = replaceMethod(JobRecords.prototype, "write", async function (this: JobRecords, ...args) {
+    await write.apply(this, args);
+    written.resolve();
+    await resumed.promise;
+  });
+  // A count that the restart interrupts would delay the retry beyond its deadline.
+  using _counts = replaceMethod(JobRecords.prototype, "addToCount", () => Promise.resolve());
+  const retrying = old.retry({ delayMs: 0 });
+  await written.promise;
+  await server.restartEmpty();
+  await using other = new NatsBus(server.url(), STREAM);
+  await other.publish("n", "new");
+  await take(jobs);
+  const answers: string[] = [];
+  const observer = await server.connect();
+  observer.subscribe("$JS.ACK.>", { callback: (_, message) => void answers.push(message.string()) });
+  await observer.flush();
+  resumed.resolve();
+  await retrying;
+  await observer.drain();
+  assert(!answers.includes("-NAK"));
+});
+
+testOnNats("the ack of a job resolves only when the server has confirmed it", STREAM, async (bus, server) => {
+  await bus.publish("n", "");
+  await using jobs = bus.work("g");
+  const job = await take(jobs);
+  await server.stop();
+  const acknowledging = job.ack().then(() => "resolved");
+  const state = await Promise.race([acknowledging, sleep(100).then(() => "pending")]);
+  server.goOn();
+  await acknowledging;
+  assert.equal(state, "pending");
+});
 
 testOnNats(
   "a worker waits for a lost stream, and warns once of each cause",
