@@ -6,6 +6,7 @@ import {
   mayHaveHeaders,
   parseName,
   parseNameTime,
+  parseNameTopic,
   toSortKey,
 } from "../../../lib/backends/store/event_name.ts";
 import { isNewer } from "../../../lib/core/event/event.ts";
@@ -73,6 +74,7 @@ Deno.test("property: a parsed name has the time and the topic that it was made o
     fc.property(fc.bigInt(0n, 253_402_300_799_999_999_999n), fc.string({ unit: "grapheme" }), (moment, topic) => {
       const read = parseName(formatName(moment, topic));
       assert.equal(read?.topic, topic.toWellFormed());
+      assert.equal(parseNameTopic(formatName(moment, `a_${topic}`)), `a_${read.topic}`);
       assert.equal(BigInt(Date.parse(read.time.slice(0, 23) + "Z")), moment / 1_000_000n);
     }),
   );
@@ -84,6 +86,7 @@ Deno.test("names are sorted by their times in any format", () => {
     "2026-05-03T03:09:37Z_b",
     "2026-05-03T03:09:37,000000001+00:00_b",
     "2026-05-03T03:09:37.1Z_a",
+    "2026-05-03T03:09:37.110000000Z_a",
     "2026-05-03T03:09:37,123456789+0000_b",
     "2026-05-03T03:09:37,123456789+00:00_c",
     "2026-05-03T03:09:37.2Z_a",

@@ -1,9 +1,10 @@
 /** Keys, producers and schedules mean the same on each embedded store, also as time passes and clocks jump. */
 import assert from "node:assert/strict";
 import { openRawBus, type RawBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
-import type { PruneOptions } from "../../../mod.ts";
+import type { PruneOptions, Published } from "../../../mod.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { take, takeTexts } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readTexts } from "../sqlite/database.ts";
 
@@ -17,6 +18,13 @@ async function withClock<Result>(aheadMs: number, action: () => Promise<Result>)
   const { now } = Date;
   Date.now = () => now() + aheadMs;
   return await action().finally(() => Date.now = now);
+}
+
+/** Stops the clock of this process at a time during an action. */
+async function atTime<Result>(time: string | number, action: () => Promise<Result>): Promise<Result> {
+  const epochMs = new Date(time).getTime();
+  using _stopped = replaceMethod(Date, "now", () => epochMs);
+  return await action();
 }
 
 async function publishDue(bus: RawBus): Promise<number> {
@@ -61,19 +69,45 @@ test("stores events with keys once and in order, when two processes publish them
   assert.deepEqual(await readTexts(bus), [..."123123"]);
 });
 
-test("keeps a key for minutes although its event is removed", async ({ bus, prune }) => {
-  const first = await bus.publish("a", "1", { key: "k" });
-  await prune({ keep: 0 });
-  assert.deepEqual(await bus.publish("a", "2", { key: "k" }), { ...first, duplicate: true });
+test("frees a key of days with its event, but not a key of minutes", async ({ bus, prune }) => {
+  const windows = ["minutes", "days", "days"] as const;
+  const publishAll = () =>
+    Array.fromAsync(windows, (deduplicationWindow, at) => bus.publish("a", "", { key: `${at}`, deduplicationWindow }));
+  await publishAll();
+  await prune({ keep: 1 });
+  assert.deepEqual((await publishAll()).map(({ duplicate }) => duplicate), [true, undefined, true]);
 });
 
-test("keeps a key for four days, but not longer than its event", async ({ bus, prune }) => {
-  const publish = async (key: string) => (await bus.publish("a", key, { key, deduplicationWindow: "days" })).duplicate;
-  for (const key of "abc") await publish(key);
-  await prune({ keep: 2 });
-  assert.deepEqual([await publish("a"), await withClock(3.9 * DAY_MS, () => publish("b"))], [undefined, true]);
-  assert.equal(await withClock(4.1 * DAY_MS, () => publish("c")), undefined);
-});
+const WINDOWS_MS = { minutes: 2 * MINUTE_MS, days: 4 * DAY_MS };
+const OTHER_WINDOW = { minutes: "days", days: "minutes" } as const;
+
+/** Each key shares its topic with a key of the other window, and its name with another one. */
+const KEYS = [["a", "k", "minutes"], ["a", "l", "days"], ["b", "k", "days"], ["b", "l", "minutes"]] as const;
+
+/** Times on both sides of the end of each window, and of a renewed one. The second is from a clock that lags. */
+const KEY_TIMES_MS = [0, -50_000, 119_000, 121_000, 240_000, 242_000, 4 * DAY_MS - 1000, 4 * DAY_MS + 1000];
+
+for (const prunes of [false, true]) {
+  test(`keeps each key for the window of its event, ${prunes ? "with" : "without"} prune`, async ({ bus, prune }) => {
+    const start = Date.now();
+    const stored = new Map<string, { readonly first: Published; readonly endMs: number }>();
+    for (const ms of KEY_TIMES_MS) {
+      await atTime(start + ms, async () => {
+        if (prunes && stored.size > 0) await prune({});
+        for (const [topic, key, window] of KEYS) {
+          const { first, endMs = -Infinity } = stored.get(topic + key) ?? {};
+          const isRepeat = ms < endMs;
+          // A repeat cannot change the window.
+          const deduplicationWindow = isRepeat ? OTHER_WINDOW[window] : window;
+          const result = await bus.publish(topic, "", { key, deduplicationWindow, sync: false });
+          const expected = isRepeat ? { ...first, duplicate: true } : { id: result.id, time: result.time };
+          assert.deepEqual(result, expected, `the key ${key} of ${topic} after ${ms} ms`);
+          if (!isRepeat) stored.set(topic + key, { first: result, endMs: ms + WINDOWS_MS[window] });
+        }
+      });
+    }
+  });
+}
 
 test("forgets a key that a wrong clock has dated in the future", async ({ bus }) => {
   await withClock(365 * DAY_MS, () => bus.publish("a", "1", { key: "k" }));
@@ -158,6 +192,52 @@ test("publishes at once an overdue event that replaces a schedule, each time", a
   assert.deepEqual([await takeTexts(events, 2), await listSchedules(bus)], [["1", "2"], []]);
 }, ALL);
 
+test("keeps the due time of a recurring event only if its key, expression and zone stay the same", async ({ bus }) => {
+  const noon = { cron: "0 12 * * *", timeZone: "UTC" };
+  const changes: [key: string, at: string, timing: RawPublishOptions, due: string][] = [
+    ["same", "2030-01-05T00:00Z", noon, "2030-01-02T12:00"],
+    ["lagging clock", "2030-01-01T12:00:01Z", noon, "2030-01-02T12:00"],
+    ["clock set back", "2029-01-01T00:00Z", noon, "2029-01-01T12:00"],
+    ["other zone", "2030-01-05T00:00Z", { ...noon, timeZone: "Asia/Tokyo" }, "2030-01-05T03:00"],
+    ["other expression", "2030-01-05T00:00Z", { ...noon, cron: "0 13 * * *" }, "2030-01-05T13:00"],
+  ];
+  for (const [key, at, timing, due] of changes) {
+    await atTime("2030-01-01T12:00:30Z", () => bus.publish("a", "old", { ...noon, key }));
+    const { id, time } = await atTime(at, () => bus.publish("a", key, { ...timing, key }));
+    const payload = new TextDecoder().decode((await bus.later?.read(id))?.payload);
+    assert.deepEqual([time.slice(0, 16), payload], [due, key]);
+  }
+  const { time } = await atTime("2031-01-01T00:00Z", () => bus.publish("a", "", { ...noon, key: "new" }));
+  assert.equal(time.slice(0, 16), "2031-01-01T12:00");
+});
+
+test("publishes schedules in the order of their due times, and leaves the others as they are", async ({ bus }) => {
+  const timings: Record<string, RawPublishOptions> = {
+    later: { due: "2031-01-01T00:00Z" },
+    daily: { cron: "0 12 * * *", timeZone: "UTC" },
+    monthly: { cron: "@monthly", timeZone: "UTC" },
+    yearly: YEARLY,
+    cancelled: { due: "2030-01-01T01:00Z" },
+    delayed: { due: "2030-01-01T02:00Z", via: ["0".repeat(32)] },
+  };
+  await atTime("2030-01-01T00:30Z", async () => {
+    for (const [key, timing] of Object.entries(timings)) await bus.publish("a", key, { ...timing, key });
+    assert(await bus.later?.cancelKey?.("a", "cancelled"));
+  });
+  await atTime("2030-02-02T00:00Z", async () => {
+    await publishDue(bus);
+    const [first] = await take(bus.subscribe("a", { from: "start", until: "now" }), Infinity);
+    assert.deepEqual([await readTexts(bus), first.via], [["delayed", "daily", "monthly"], timings.delayed.via]);
+    const listed = await bus.later?.list() ?? [];
+    assert.deepEqual(listed.map(({ key, time }) => `${key} ${time.slice(0, 13)}`), [
+      "daily 2030-02-02T12",
+      "monthly 2030-03-01T00",
+      "later 2031-01-01T00",
+      "yearly 2031-01-01T00",
+    ]);
+  });
+});
+
 test("publishes the events that are due at the same time in the order of their calls", async ({ bus }) => {
   const due = inMs(HOUR_MS);
   const texts = Array.from({ length: 300 }, (_, i) => `${i}`);
@@ -196,10 +276,32 @@ test("publishes only the events that were due at the call, however long that tak
   });
 });
 
-test("does not repeat a recurring event after a clock that was behind", async ({ bus }) => {
-  const first = await bus.publish("a", "", YEARLY);
-  await withClock(-1000 * DAY_MS, () => publishDue(bus));
-  assert.deepEqual([await publishDue(bus), await listSchedules(bus)], [0, [first]]);
+test("publishes no event early when a clock that was ahead is corrected during the call", async ({ bus }) => {
+  await bus.publish("a", "", { due: inMs(HOUR_MS) });
+  const { now } = Date;
+  let readings = 0;
+  using _corrected = replaceMethod(Date, "now", () => now() + (readings++ === 0 ? DAY_MS : 0));
+  assert.equal(await publishDue(bus), 0);
+});
+
+test("follows a clock that is set back, and repeats no occurrence once that clock is corrected", async ({ bus }) => {
+  const add = () => bus.publish("a", "", { cron: "0 * * * *", timeZone: "UTC" });
+  await atTime("2030-01-01T12:00:30Z", add);
+  const steps: [at: string, events: number, due: string][] = [
+    // A difference of less than a minute is not a wrong clock.
+    ["2030-01-01T11:59:50Z", 0, "2030-01-01T13"],
+    ["2020-01-01T00:30:00Z", 0, "2020-01-01T01"],
+    ["2030-01-01T12:00:20Z", 0, "2030-01-01T13"],
+    // The occurrence at the full hour has passed before this process notices the change.
+    ["2020-01-01T00:00:30Z", 1, "2020-01-01T01"],
+    ["2020-01-01T01:00:30Z", 1, "2020-01-01T02"],
+  ];
+  for (const [at, ...expected] of steps) {
+    const events = await atTime(at, () => publishDue(bus));
+    // A deployment may publish the schedule again at any time.
+    const { time } = await atTime(at, add);
+    assert.deepEqual([events, time.slice(0, 13)], expected, at);
+  }
 });
 
 // A time to live counts from when the event is due.

@@ -139,18 +139,27 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
   Deno.test(`the keys, producers and schedules of ${store} go on after a move`, async () => {
     using directory = temporaryDirectory();
     const [from, to] = toAddresses(directory);
-    const producer = { id: "client", sequence: 1, oldest: 1 };
+    const producer = (id: string, sequence: number) => ({ producer: { id, sequence, oldest: 0 } });
+    const due = "2999-01-01T00:00:00.000000000Z";
     const copy = { time: "2020-01-01T00:00:00.000000000Z", via: ["0".repeat(32)] };
     const publish = async (bus: RawBus) => [
       (await bus.publish("a", "keyed", { key: "k" })).id,
-      (await bus.publish("a", "retried", { producer })).id,
+      // A SQLite bus saves its producers with a schedule, and then has the next event only in its log.
+      (await bus.publish("a", "", { due, ...producer("idle", 0) })).id,
+      (await bus.publish("a", "", { due, ...producer("client", 0) })).id,
+      (await bus.publish("a", "retried", producer("client", 1))).id,
       (await bus.publish("a", "copied", copy)).id,
-      (await bus.publish("a", "later", { key: "reminder", due: "2999-01-01T00:00:00.000000000Z" })).id,
+      (await bus.publish("a", "later", { key: "reminder", due })).id,
       (await bus.publish("a", "nightly", { cron: "0 3 * * *", timeZone: "Europe/Berlin" })).id,
       await bus.later?.list(),
     ];
     const before = await use(from, publish);
     await move(from, to);
+    // Prune makes the bus look for expired producers.
+    await use(to, async (bus) => {
+      await bus.publish("b", "", producer("other", 0));
+      await bus.prune({ filter: "b", keep: 0 });
+    });
     assert.deepEqual(await use(to, publish), before);
     assert.equal((await use(to, (bus) => read(bus, "a", { from: "start" }))).entries.length, 3);
   });
@@ -303,8 +312,11 @@ Deno.test("a SQLite bus lists a moved event under the name of its file", async (
   const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
   const name = "2026-05-08T12:34:56.5Z_a_b";
   make(from, [name], "x");
+  Deno.utimeSync(`${from}/events/${name}`, new Date(), new Date());
   await move(from, to);
-  await use(to, async ({ catalog }) => {
+  await use(to, async (bus) => {
+    const { catalog } = bus;
+    assert.equal((await bus.prune({ olderThanMs: 86_400_000 })).events, 0, "it ages from its arrival");
     const entry = { id: name, name, time: "2026-05-08T12:34:56.500000000Z", topic: "a_b", bytes: 1 };
     assert.deepEqual(await Array.fromAsync(catalog?.listEvents("2026-05-08") ?? []), [[entry]]);
     assert.deepEqual(await catalog?.find(name), entry);

@@ -35,15 +35,23 @@ Deno.test("a retry whose producer a flood of others has pushed out is not stored
     return { topic: "n", payload: "", options };
   };
   const firstSentAt = Date.now();
-  await bus.publishBatch([schedule("first")]);
+  const early = await bus.publishBatch(numbers(300).map((n) => schedule(`early ${n}`)));
+  const [repeated, beforeFlood] = await bus.publishBatch(["early 0", "new"].map((id) => schedule(id, firstSentAt)));
+  assert.deepEqual(repeated, early[0]);
   runSql(
     database.path,
     `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${MAX_PRODUCERS})
     INSERT INTO producers SELECT i, ${firstSentAt}, '[0]' FROM n`,
   ).close();
   const later = await bus.publishBatch(numbers(300).map((n) => schedule(`later ${n}`)));
-  const [evicted, remembered] = await bus.publishBatch(["first", "later 0"].map((id) => schedule(id, firstSentAt)));
+  const [evicted, remembered, afterFlood] = await bus.publishBatch([
+    // The clock of the client may be a little ahead.
+    schedule("early 0", firstSentAt + 30_000),
+    schedule("later 0", firstSentAt),
+    schedule("sent after the flood", firstSentAt + 61_000),
+  ]);
   assert.deepEqual([Object(evicted).code, remembered], ["unknown-outcome", later[0]]);
+  assert.deepEqual([beforeFlood, afterFlood].filter((result) => result instanceof Error), []);
 });
 
 Deno.test("a directory stores each event of a producer once, whichever write or sync has failed", async () => {

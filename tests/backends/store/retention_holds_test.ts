@@ -96,6 +96,7 @@ for (const scheme of ["sqlite", "dir"]) {
     }
     await using served = await openRawBus(address, { sync: false, retention: { keep: 0 }, log() {} });
     let slowest = positions[1];
+    using _first = served.upkeep?.addServer(() => positions.at(-1));
     using _slow = served.upkeep?.addServer(() => slowest);
     using _fast = served.upkeep?.addServer(() => positions.at(-1));
     await until("the first run", async () => !(await storedTexts(bus)).includes("a1"));

@@ -6,7 +6,7 @@ import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { storedTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { runSql } from "../sqlite/database.ts";
+import { runSql, testOnDatabase } from "../sqlite/database.ts";
 import { WatchedDisk } from "./watched_disk.ts";
 
 /** Registers a test with a directory that has one due event. */
@@ -44,6 +44,15 @@ test("publishDue skips an event that is cancelled just after it was found due", 
     return rows;
   });
   assert.deepEqual([await publishDue(), await storedTexts(bus)], [[], []]);
+});
+
+testOnDatabase("publishDue reports a schedule that it cannot read, and publishes the others", async (bus, path) => {
+  const { id } = await bus.publish("a", "unreadable", { cron: "@yearly" });
+  await bus.publish("a", "sound", { due: "2999-01-01T00:00:00Z" });
+  runSql(path, "UPDATE schedules SET due = '2020-01-01T00:00:00.000000000Z', cron = cron || 'x'").close();
+  await assert.rejects(async () => await bus.later.publishDue?.(), /cannot read the recurring event/);
+  assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
+  assert.equal((await bus.totals()).events, 1);
 });
 
 Deno.test("an event does not overtake the second of two that wait for their check", async () => {

@@ -100,6 +100,16 @@ for (const scheme of ["dir", "sqlite"]) {
     assert.equal(await countDelayed(address), 0);
   });
 
+  test("a second subscriber gets upkeep beside a read of stored events", async (address) => {
+    await using bus = await openOverdue(address);
+    await bus.subscribe("other").return();
+    await neglect(address);
+    await using _read = bus.subscribe(">", { from: "start", until: "now" });
+    await using _subscriber = bus.subscribe("other");
+    await bus.publish("soon", "", { due: new Date(Date.now() + 50).toISOString() });
+    await awaitUpkeep(bus);
+  });
+
   for (const [user, options] of [["another read", { until: "now" }], ["a live subscriber", {}]] as const) {
     test(`${user} publishes a due event while a read of stored events is open`, async (address) => {
       await neglect(address);
