@@ -106,8 +106,10 @@ test("a backup refuses to replace a file of the bus, a link, or a database with 
   }
   Deno.symlinkSync(path, `${path}.link`);
   await assert.rejects(bus.backup(`${path}.link`), /that is a link/);
-  Deno.writeTextFileSync(`${path}.copy-wal`, "stale");
-  await assert.rejects(bus.backup(`${path}.copy`), /changes are in .*copy-wal; name another file/);
+  for (const log of ["journal", "wal"]) {
+    Deno.writeTextFileSync(`${path}.copy-${log}`, "stale");
+    await assert.rejects(bus.backup(`${path}.copy`), new RegExp(`changes are in .*copy-${log}; name another file`));
+  }
   await bus.ping();
 });
 

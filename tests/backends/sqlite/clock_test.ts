@@ -1,6 +1,7 @@
 /** A SQLite bus as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
 import { pruneDatabase } from "../../support/prune.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";
 
 const DAY_MS = 86_400_000;
@@ -21,6 +22,55 @@ test("copies keep their time and order, are stored once, and age from their arri
   assert.deepEqual(await readTexts(bus, { resumable: true }), ["new", "2", "1", ""]);
   assert.equal((await pruneDatabase(path, { olderThanMs: DAY_MS })).events, 0);
   assert.equal((await withClock(2 * DAY_MS, () => pruneDatabase(path, { olderThanMs: DAY_MS }))).events, 4);
+});
+
+test("a copy repeats only a stored event with the same time, topic and payload, and no key", async (bus) => {
+  const copy = async (topic: string, nanoseconds: number, key?: string) =>
+    (await bus.publish(topic, "same", { time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, key })).id;
+  const ids = [await copy("a/b", 1), await copy("b", 1), await copy("a/b", 0), await copy("a/b", 2)];
+  ids.push(await copy("a/b", 1, "k"));
+  // The search for a free time goes on after a millisecond.
+  ids.push(await copy("a/b", 1_000_000), await copy("a/b", 1_000_001), await copy("a/b", 1, "l"));
+  assert.equal(new Set(ids).size, ids.length);
+  assert.deepEqual([await copy("a/b", 1), await copy("b", 1)], ids.slice(0, 2));
+  await bus.prune({ keep: 0 });
+  await copy("b", 1);
+  assert.deepEqual(await readTexts(bus), ["same"]);
+});
+
+test("copies with the same time stay in the order of their arrival", async (bus) => {
+  // Their numbers outgrow one digit of an id.
+  const texts = Array.from({ length: 40 }, (_, at) => `${at}`);
+  await bus.publishBatch(texts.map((payload) => ({ topic: "a", payload, options: { time: OLD } })));
+  assert.deepEqual(await readTexts(bus), texts);
+});
+
+test("an event is dated after that of a clock which is a little ahead, but not after such a copy", async (bus) => {
+  const copy = await bus.publish("a", "", { time: new Date(Date.now() + 59_000).toISOString() });
+  assert((await bus.publish("a", "")).time < copy.time);
+  const ahead = await withClock(59_500, () => bus.publish("a", ""));
+  assert((await bus.publish("a", "")).time > ahead.time);
+});
+
+test("an event gets a new id when the clock repeats the time of an earlier one", async (bus) => {
+  const now = Date.now();
+  using _stoppedDate = replaceMethod(Date, "now", () => now);
+  using _stopped = replaceMethod(performance, "now", () => 0);
+  const ids = new Set<string>();
+  for (const text of "123") {
+    ids.add((await bus.publish("a", text)).id);
+    // After a copy, the next event takes its time from the clock alone.
+    await bus.publish("a", text, { time: OLD });
+  }
+  assert.equal(ids.size, 3);
+});
+
+test("the catalog neither finds nor reads an event once it has expired", async (bus) => {
+  await bus.publish("a", "", { ttlMs: DAY_MS });
+  const entry = await bus.catalog.findLatest?.("a") ?? assert.fail("the event is missing");
+  const lookUp = () => Promise.all([bus.catalog.find(entry.name), bus.catalog.read(entry)]);
+  assert.deepEqual((await lookUp()).map((found) => found?.id), [entry.id, entry.id]);
+  assert.deepEqual(await withClock(2 * DAY_MS, lookUp), [undefined, undefined]);
 });
 
 test("an event from a clock that was ahead is not the latest for ever", async (bus) => {

@@ -8,6 +8,8 @@ import { steppedClock } from "../../support/turns.ts";
 import { unpackSample } from "../store/formats/sample.ts";
 import { runSql, temporaryDatabase, testOnDatabase as test } from "./database.ts";
 
+const SCHEMA_COOKIE_OFFSET = 40;
+
 async function append(connection: DatabaseConnection, bytes = 1): Promise<void> {
   await connection.append((appender) => appender.publish({ topic: "a", payload: new Uint8Array(bytes) }), { bytes });
 }
@@ -48,6 +50,40 @@ Deno.test("the file of another bus is refused beside the WAL of a migration", as
   const { file } = unpackSample(FIRST_FORMAT, "database", directory.path);
   await using connection = await DatabaseConnection.open(file, "maintenance", () => {});
   await assertRefused(Deno.readFileSync(other.path), connection);
+});
+
+Deno.test("a copy with another schema cookie, as SQLite's backup makes it, is refused beside the WAL", async () => {
+  using database = temporaryDatabase();
+  await using connection = await DatabaseConnection.open(database.path, "bus");
+  await append(connection);
+  const copy = Deno.readFileSync(database.path);
+  copy[SCHEMA_COOKIE_OFFSET]++;
+  await assertRefused(copy, connection);
+});
+
+test("an equal copy that is moved over the file is refused beside the WAL of a killed process", async (bus, path) => {
+  await bus.publish("a", "1");
+  const wal = Deno.readFileSync(`${path}-wal`);
+  Deno.copyFileSync(path, `${path}.copy`);
+  await bus.close();
+  Deno.writeFileSync(`${path}-wal`, wal);
+  Deno.renameSync(`${path}.copy`, path);
+  await assert.rejects(bus.identity(), /the old file's write-ahead log still exists/);
+});
+
+Deno.test("a connection notices an earlier state of its file although its WAL is empty", async () => {
+  using database = temporaryDatabase();
+  await using connection = await DatabaseConnection.open(database.path, "bus");
+  const states = [];
+  for (let count = 0; count < 2; count++) {
+    await append(connection);
+    await connection.truncateWal();
+    connection.checkHealth();
+    states.push(Deno.readFileSync(database.path));
+  }
+  Deno.writeFileSync(database.path, states[0]);
+  Deno.utimeSync(database.path, 1, 1);
+  assert.throws(() => connection.checkHealth(), /removed or replaced/);
 });
 
 test("a bus acknowledges no event after a backup is copied over its file", async (bus, path) => {

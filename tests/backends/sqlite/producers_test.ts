@@ -39,21 +39,35 @@ test(
   },
 );
 
+test(
+  "another connection refuses an event that its producer has declared finished within a batch",
+  async (bus, path) => {
+    const createAwaiting = (sequence: number, oldest: number) => (
+      { topic: "a", payload: "", options: { producer: { id: "p", sequence, oldest } } }
+    );
+    await bus.publishBatch([createAwaiting(1, 0), createAwaiting(2, 1), createAwaiting(3, 0)]);
+    await using other = new SqliteBus(path);
+    await assert.rejects(other.publish("a", "", createAwaiting(0, 0).options), { code: "conflict" });
+  },
+);
+
 for (const fault of ["insertion", "full disk"] as const) {
   test(
     `a batch that is refused for a fault of the kind "${fault}" is stored once by its retries`,
     async (bus, path) => {
-      await bus.publishBatch([createEvent("p0")]);
+      const earlier = [createEvent("p0"), createEvent("q0")];
+      const earlierResults = await bus.publishBatch(earlier);
       const batch = [createEvent("p1"), createEvent("p2", { key: "k" })];
       using disk = new WatchedDisk();
       // The bus makes room, and tries once more.
       disk.plan(fault, [true, true]);
       assert((await bus.publishBatch(batch)).every((result) => result instanceof Error));
       await bus.publish("a", "between");
+      assert.deepEqual(await bus.publishBatch(earlier), earlierResults);
       const results = await bus.publishBatch(batch);
       await using other = new SqliteBus(path);
       assert.deepEqual(await other.publishBatch(batch), results);
-      assert.deepEqual(await readTexts(bus), ["p0", "between", "p1", "p2"]);
+      assert.deepEqual(await readTexts(bus), ["p0", "q0", "between", "p1", "p2"]);
     },
   );
 }

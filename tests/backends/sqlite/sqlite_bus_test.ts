@@ -142,6 +142,8 @@ test("a subscriber receives what is stored, also where its own bus commits repea
   await Promise.all([bus.publish("a", "4"), bus.publish("a", "5")]);
   assert.deepEqual(await takeTexts(events, 4), ["1", "2", "3", "4"]);
   assert.deepEqual(await readTexts(bus, { from: { after: events.position ?? "" } }), ["5"]);
+  await bus.publish("a", "6");
+  assert.deepEqual(await takeTexts(events, 2), ["5", "6"]);
 });
 
 /** Leases a job of the group `g`. Returns its id, and a function that adds to its output. */
@@ -180,12 +182,13 @@ test("a publisher may change its bytes once its batch has results", async (bus) 
   assert.deepEqual(await takeTexts(events, 1), ["one"]);
 });
 
-test("a batch stops on request at an event that its producer no longer awaits", async (bus) => {
+test("a batch stops on request at an event that is invalid, or that its producer no longer awaits", async (bus) => {
   const batch = [2, 1, 3].map((sequence) => (
     { topic: "a", payload: `${sequence}`, options: { producer: { id: "p", sequence, oldest: sequence } } }
   ));
   const results = await bus.publishBatch(batch, { stopOnFailure: true });
   assert.deepEqual(results.map((result) => result instanceof Error), [false, true, true]);
+  await bus.publishBatch(["not.*.valid", "a"].map((topic) => ({ topic, payload: "" })), { stopOnFailure: true });
   assert.deepEqual(await readTexts(bus), ["2"]);
 });
 
@@ -219,9 +222,18 @@ test("each commit of another connection wakes a subscriber, without a poll", asy
     "setTimeout",
     (callback, ms = 0) => setTimeout(ms < 200 ? callback : () => {}, ms),
   );
-  await using subscriber = new SqliteBus(path);
-  await using events = await awaitReady(subscriber.subscribe("n"));
-  for (let n = 0; n < 20; n++) {
+  await using other = new SqliteBus(path);
+  await using events = await awaitReady(other.subscribe("n"));
+  for (let n = 0; n < 5; n++) {
+    await publisher.publish("n", `${n}`);
+    assert.deepEqual(await takeTexts(events, 1), [`${n}`]);
+  }
+  // Of two connections that both publish and subscribe, the first to publish signals in another way.
+  await other.publish("start", "");
+  await using answers = await awaitReady(publisher.subscribe("answer"));
+  for (let n = 0; n < 10; n++) {
+    await other.publish("answer", `${n}`);
+    assert.deepEqual(await takeTexts(answers, 1), [`${n}`]);
     await publisher.publish("n", `${n}`);
     assert.deepEqual(await takeTexts(events, 1), [`${n}`]);
   }
