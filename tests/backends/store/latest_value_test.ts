@@ -68,6 +68,16 @@ test("the latest event stays while one that was dated in the future does", async
   assert.equal(await read(bus, "start"), "");
 });
 
+test("an event dated in the future does not push the latest one out of its topic", async (bus, prune) => {
+  for (const value of ["old", "new"]) await bus.publish("valve", value);
+  await bus.publish("valve", "ahead", { time: "2200-01-01T00:00:00Z" });
+  for (const limits of [{ keep: 1 }, { keepPerTopic: 1 }]) {
+    assert.equal((await prune({ ...limits, dryRun: true })).events, 1);
+  }
+  await prune({ keepPerTopic: 1 });
+  assert.equal(await read(bus, "start"), "new ahead");
+});
+
 test("a limit of bytes counts a latest event that stays, and removes it with its retained one", async (bus, prune) => {
   for (const topic of "ab") await bus.publish(topic, `${topic}1`, RETAIN);
   for (const topic of "ab") await bus.publish(topic, `${topic}2`.padEnd(10_000));

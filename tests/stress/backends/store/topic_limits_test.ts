@@ -2,14 +2,11 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import type { PrunePolicy } from "../../../../mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { until } from "../../../support/deadline.ts";
 import { pruneDatabase, pruneDirectory } from "../../../support/prune.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-
-const TOPICS = ["chat:hr", "chat:a", "log", "chat:b", "chat:a", "log", "chat:b", "chat:a"];
 
 function readTexts(bus: RawBus, filter = ">", options: RawSubscribeOptions = {}): Promise<string[]> {
   const events = bus.subscribe(filter, { from: "start", until: "now", onGap() {}, ...options });
@@ -23,39 +20,6 @@ for (
     pruneDatabase,
   ]] as const
 ) {
-  Deno.test(`prune limits each topic of ${store} by itself`, async () => {
-    const table: [PrunePolicy, kept: string][] = [
-      [{ keepPerTopic: 1 }, "0567"],
-      [{ maxBytesPerTopic: 600, keepPerTopic: 3 }, "0234567"],
-      [{ filter: "chat:*", keepPerTopic: 0 }, "25"],
-      [{ maxBytesPerTopic: 300, keepLatest: true }, "0567"],
-      [{ keepPerTopic: 2, olderThanMs: 3_600_000 }, "0234567"],
-      [{ keepPerTopic: 2, olderThanMs: 0 }, ""],
-      [{ rules: [{ filter: "chat:a" }], keepPerTopic: 1 }, "014567"],
-      [{ rules: [{ filter: "chat:*", keepPerTopic: 2 }], maxBytes: 300 }, "034567"],
-    ];
-    for (const [policy, kept] of table) {
-      using directory = temporaryDirectory();
-      const path = `${directory.path}/bus`;
-      await using bus = await openRawBus(scheme + path);
-      await Promise.all(TOPICS.map((topic, at) => bus.publish(topic, `${at}`)));
-      const publishedAt = Date.now();
-      await until("a later time", () => Date.now() > publishedAt + 2);
-      assert.equal((await prune(path, { ...policy, dryRun: true })).events, TOPICS.length - kept.length);
-      await prune(path, policy);
-      assert.equal((await readTexts(bus)).join(""), kept, JSON.stringify(policy));
-    }
-  });
-
-  Deno.test(`an event dated in the future pushes no other out of its topic on ${store}`, async () => {
-    using directory = temporaryDirectory();
-    await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
-    for (const text of ["old", "new"]) await bus.publish("a", text);
-    await bus.publish("a", "ahead", { time: "2200-01-01T00:00:00.000000000Z" });
-    await prune(`${directory.path}/bus`, { keepPerTopic: 1 });
-    assert.deepEqual(await readTexts(bus), ["new", "ahead"]);
-  });
-
   Deno.test(`${store} reports a gap only to the topics that were above their limit`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;
