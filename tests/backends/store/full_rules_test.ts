@@ -15,11 +15,11 @@ class Fixture implements AsyncDisposable {
   readonly log: string[] = [];
   readonly #store: typeof DirectoryBus | typeof SqliteBus;
   readonly #resources = new AsyncDisposableStack();
-  readonly #path = `${this.#resources.use(temporaryDirectory()).path}/bus`;
+  readonly path = `${this.#resources.use(temporaryDirectory()).path}/bus`;
 
   constructor(store: typeof DirectoryBus | typeof SqliteBus) {
     this.#store = store;
-    this.bus = this.#resources.use(new store(this.#path, { sync: false }));
+    this.bus = this.#resources.use(new store(this.path, { sync: false }));
   }
 
   /** Publishes events, and ends their jobs. */
@@ -41,7 +41,7 @@ class Fixture implements AsyncDisposable {
   /** Opens the store with retention, and waits for its first warning. Each run has one, since jobs hold events. */
   async limit(retention: PrunePolicy): Promise<DirectoryBus | SqliteBus> {
     this.log.length = 0;
-    const limited = this.#resources.use(new this.#store(this.#path, { retention, log: (line) => this.log.push(line) }));
+    const limited = this.#resources.use(new this.#store(this.path, { retention, log: (line) => this.log.push(line) }));
     await until("the first run", () => this.log.length > 0);
     return limited;
   }
@@ -123,10 +123,41 @@ test("a rule is full only once the held events beyond its limit exceed that limi
   assert.equal(limited.upkeep.findFullRule("job:1"), undefined, "a closed retention refuses nothing");
 });
 
+test("the jobs of one rule or topic do not fill another", async (fixture) => {
+  const topics = ["job:1", "job:2", "job:3"];
+  for (const [topic, count] of [["job:1", 4], ["job:2", 5], ["job:3", 4]] as const) {
+    await fixture.addJobs(topic, count, "fail");
+  }
+  assert.deepEqual(await fixture.selectFull({ keepPerTopic: 2 }, ...topics), ["job:2"]);
+  const rules = [{ filter: "job:1", keep: 2 }, { filter: "job:2", keep: 2 }, { keep: 9, maxBytes: 300 }];
+  assert.deepEqual(await fixture.selectFull({ rules }, ...topics), ["job:2", "job:3"]);
+  const named = fixture.log.map((line) => /retention rule (\S+)/.exec(line)?.[1]);
+  assert.deepEqual(named, ["topic=job:2,keep=2", "topic=>,max-bytes=300"]);
+});
+
+test("an event that hides another counts as held only if a job holds that one", async (fixture) => {
+  await fixture.addJobs("job:1", 1, "fail");
+  await fixture.bus.publish("valve", "open", { headers: { retain: "true" } });
+  for (const topic of ["valve", "other"]) await fixture.bus.publish(topic, "");
+  assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), []);
+});
+
+test("the warning names the jobs that hold the most events", async (fixture) => {
+  await fixture.addJobs("job:1", 1, "fail");
+  for (let i = 0; i < 4; i++) await fixture.bus.publish("job:1", "");
+  using _ = setClock(Date.now() + 11_000);
+  await fixture.limit({ keep: 2 });
+  assert.match(fixture.log[0], /waiting jobs of the group invoices /);
+});
+
 test("waiting jobs fill a rule only after ten seconds", async (fixture) => {
   const { bus, log } = fixture;
   await fixture.addJobs("job:1", 0, "ack");
-  for (let i = 0; i < 5; i++) await bus.publish("job:1", "");
+  for (let i = 0; i < 5; i++) {
+    const { id } = await bus.publish("job:1", "");
+    // A copy of a file can keep an old time.
+    if (bus instanceof DirectoryBus) Deno.utimeSync(`${fixture.path}/events/${id}`, 0, 0);
+  }
   {
     using _ = setClock(Date.now() + 1);
     assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), []);

@@ -105,6 +105,20 @@ Deno.test("prune removes files in tmp/ after an hour", async () => {
   ]);
 });
 
+Deno.test("prune removes an old temporary file beside events/, but no file of a user", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, []);
+  const names = [`unfinished-pruned-${crypto.randomUUID()}`, "unfinished-notes"];
+  for (const name of names) {
+    Deno.writeTextFileSync(`${path}/${name}`, "x");
+    Deno.utimeSync(`${path}/${name}`, 1, 1);
+  }
+  await pruneDirectory(path, {});
+  const left = Array.from(Deno.readDirSync(path), ({ name }) => name);
+  assert.deepEqual(names.filter((name) => left.includes(name)), ["unfinished-notes"]);
+});
+
 Deno.test("prune removes the record of an event's buses, also if the event was removed by hand", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;

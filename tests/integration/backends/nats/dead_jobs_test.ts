@@ -1,8 +1,8 @@
 /** Dead jobs on a stream: retention passes them, and their groups keep copies. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { secondsLater } from "../../../support/clock.ts";
 import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { awaitReady, storedTexts, takeJob } from "../../../support/reading.ts";
