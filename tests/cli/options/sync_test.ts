@@ -84,7 +84,8 @@ Deno.test(
   async () => {
     using directory = temporaryDirectory();
     const { path } = directory;
-    for (const name of ["bin", "tmp", "events"]) Deno.mkdirSync(`${path}/${name}`);
+    // The function leaves a bus to `ollie pub` if a group can write to it.
+    for (const name of ["bin", "tmp", "events"]) Deno.mkdirSync(`${path}/${name}`, { mode: 0o755 });
     Deno.writeTextFileSync(`${path}/bin/sync`, '#!/bin/sh\necho "$2:" $(ls "$BUS/events")\n', { mode: 0o755 });
     const source = fileURLToPath(import.meta.resolve("../../../lib/cli/commands/completions/ollie_pub.sh"));
     const script = 'umask 022; PATH=$BUS/bin:$PATH; . "$SOURCE"; ollie_pub -d 1 "$BUS" n';
