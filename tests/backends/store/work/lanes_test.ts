@@ -32,11 +32,13 @@ const listTexts = (jobs: readonly RawJob[]) => jobs.map((job) => job.text());
 Deno.test("a second customer's job starts beside a backlog, and no customer has four running", async () => {
   await using bus = new MemoryBus();
   const bobStarted = Promise.withResolvers<void>();
+  const laneFilled = Promise.withResolvers<void>();
   let [running, peak, done] = [0, 0, 0];
   await using worker = wrapBus(bus).work("g", "export:*", async ({ name }) => {
     if (name.id === "bob") return bobStarted.resolve();
     peak = Math.max(peak, ++running);
-    await bobStarted.promise;
+    if (running === 3) laneFilled.resolve();
+    await Promise.all([bobStarted.promise, laneFilled.promise]);
     await new Promise(setImmediate);
     running--;
     done++;
