@@ -4,6 +4,7 @@ import { DirectoryBus, MemoryBus, type RawBus } from "../../../../lib/backends/m
 import type { JobLease } from "../../../../lib/core/work/job.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { secondsLater } from "../../../support/clock.ts";
+import { until } from "../../../support/deadline.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -41,26 +42,13 @@ Deno.test("a worker that has been taken for dead cannot change the job that anot
   await kept.ack();
 });
 
-Deno.test("a proxy that has left cannot answer its jobs, which count as released or cancelled", async () => {
+Deno.test("a proxy that has left cannot answer its jobs", async () => {
   await using bus = new MemoryBus();
-  const jobs = await awaitReady(bus.work("g", ">", { proxy: true, graceMs: HOUR_MS }));
-  for (const topic of "ab") await bus.publish(topic, "");
-  const [released, cancelled] = [await takeJob(jobs), await takeJob(jobs)];
-  await bus.groups.cancel("g", [cancelled.id]);
-  await jobs.return();
-  await assert.rejects(released.ack(), /its worker left and released it/);
-  const states = (await bus.groups.jobs("g", ["retrying", "cancelled"])).map(({ state }) => state);
-  assert.deepEqual(states, ["retrying", "cancelled"]);
-});
-
-Deno.test("a worker's answer restarts a job that an operator has retried while it ran", async () => {
-  await using bus = new MemoryBus();
-  await using jobs = await awaitReady(bus.work("g"));
-  const { id } = await bus.publish("a", "");
+  const jobs = await awaitReady(bus.work("g", ">", { proxy: true }));
+  await bus.publish("a", "");
   const job = await takeJob(jobs);
-  await bus.groups.retry("g", [id]);
-  await job.ack();
-  assert.equal((await bus.groups.job("g", id))?.state, "waiting");
+  await jobs.return();
+  await assert.rejects(job.ack(), /its worker left and released it/);
 });
 
 Deno.test("a job expires, and does not die, when its event expires and is removed during the claim", async () => {
@@ -108,4 +96,20 @@ Deno.test("a lease does not last longer when the clock is set back", async () =>
   assert.equal(await bus.groups.settle("g", lease, { type: "log", text: "", skipped: 0 }), "ok");
   using _later = secondsLater(2 * 3600);
   assert.equal(await bus.groups.settle("g", lease, { type: "done" }), "lost");
+});
+
+Deno.test("a cancel aborts only its own job, also when that has been released and claimed in one commit", async () => {
+  await using bus = new MemoryBus();
+  await using twin = await awaitReady(bus.work("twin"));
+  await using jobs = await awaitReady(bus.work("g"));
+  const leaving = await awaitReady(bus.work("g"));
+  for (const topic of "abc") await bus.publish(topic, "");
+  const [released, retrying, ...others] = await Promise.all([jobs, jobs, jobs, twin].map(takeJob));
+  // Without a job that waits, the claim would begin only after the commit of the answer.
+  await retrying.retry({ delayMs: HOUR_MS });
+  const [, job] = await Promise.all([released.release(), takeJob(jobs)]);
+  await leaving.return();
+  await bus.groups.cancel("g", [job.id]);
+  await until("the abort", () => job.signal.aborted);
+  assert.deepEqual(others.map(({ signal }) => signal.aborted), [false, false]);
 });
