@@ -1,6 +1,7 @@
 /**
  * The claim against a model: random events, answers, actions of an operator and rollbacks, under each rule for lanes.
  * Each job that a worker gets must be free to run, and have the highest priority among those of its filter that are.
+ * Two groups share the events, and a third one comes and goes, so that each must leave the others alone.
  */
 import assert from "node:assert/strict";
 import { type Jobs, type RawJob, SqliteBus } from "../../../../lib/backends/mod.ts";
@@ -12,7 +13,8 @@ import { createSqliteError } from "../watched_disk.ts";
 import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
-const STEPS = 250;
+const STEPS = 320;
+const GROUPS = ["g", "twin"];
 const PRIORITIES = [-1, 0, 0, 0, 1, 95];
 
 /** The priority of the events that show that no other job may run. */
@@ -22,6 +24,7 @@ const FILLER_PRIORITY = -100;
 const PAGE_SIZE = 256;
 
 interface ModelJob {
+  readonly group: string;
   readonly id: string;
   readonly topic: string;
   readonly priority: number;
@@ -33,7 +36,7 @@ interface ModelJob {
   attempt?: RawJob;
 }
 
-/** A group on a bus, beside the jobs that it should have. */
+/** Two groups on a bus, beside the jobs that they should have. */
 class Model {
   now = Date.now();
   readonly #bus: SqliteBus;
@@ -57,14 +60,8 @@ class Model {
     const [type, customer, priority] = [this.pick(["a", "b"]), this.pick(["ann", "bob", "cy"]), this.pick(PRIORITIES)];
     const topic = `${type}:${customer}`;
     const { id } = await this.#bus.publish(topic, "", { priority });
-    this.#open.push({
-      id,
-      topic,
-      priority,
-      lane: this.#rules.order === "topic" ? topic : customer,
-      due: 0,
-      stopped: 0,
-    });
+    const lane = this.#rules.order === "topic" ? topic : customer;
+    for (const group of GROUPS) this.#open.push({ group, id, topic, priority, lane, due: 0, stopped: 0 });
   }
 
   async publishFillers(type: string, length: number): Promise<void> {
@@ -74,12 +71,12 @@ class Model {
   }
 
   /** Takes some jobs in one claim. The worker's topics begin with a prefix. */
-  async take(worker: Jobs, prefix: string): Promise<void> {
+  async take(group: string, worker: Jobs, prefix: string): Promise<void> {
     const length = this.pick([1, 1, 3]);
     await this.publishFillers(prefix || "b", length);
     const attempts = await Promise.all(Array.from({ length }, () => takeJob(worker)));
     for (const attempt of attempts) {
-      const free = this.#open.filter((job) => job.topic.startsWith(prefix) && this.#isFree(job));
+      const free = this.#open.filter((job) => job.group === group && job.topic.startsWith(prefix) && this.#isFree(job));
       const job = free.find(({ id }) => id === attempt.id);
       assert(job !== undefined || attempt.topic.includes("filler"), `a job of ${attempt.topic} may not run`);
       const best = Math.max(FILLER_PRIORITY, ...free.map(({ priority }) => priority));
@@ -91,7 +88,7 @@ class Model {
 
   #isFree(job: ModelJob): boolean {
     const { order, limitPerId } = this.#rules;
-    const lane = this.#open.filter(({ lane }) => lane === job.lane);
+    const lane = this.#open.filter(({ group, lane }) => group === job.group && lane === job.lane);
     if (job.due > this.now) return false;
     if (order !== undefined) return lane[0] === job;
     return lane.filter(({ stopped }) => stopped > this.now).length < (limitPerId ?? Infinity);
@@ -114,8 +111,32 @@ class Model {
     const idle = this.#open.filter(({ stopped }) => stopped <= this.now);
     if (idle.length === 0) return;
     const job = this.pick(idle);
-    assert.equal(await this.#bus.groups[this.pick(["cancel", "drop"] as const)]("g", [job.id]), 1);
+    assert.equal(await this.#bus.groups[this.pick(["cancel", "drop"] as const)](job.group, [job.id]), 1);
     this.#end(job);
+  }
+
+  /** Lets a job run at once that waits for its next attempt. */
+  async retry(): Promise<void> {
+    const retrying = this.#open.filter(({ due, attempt }) => due > this.now && attempt === undefined);
+    if (retrying.length === 0) return;
+    const job = this.pick(retrying);
+    assert.equal(await this.#bus.groups.retry(job.group, [job.id]), 1);
+    Object.assign(job, { due: 0, stopped: 0 });
+  }
+
+  /** Takes a third group through each kind of lane, and deletes it. */
+  async runThirdGroup(): Promise<void> {
+    const finishJob = async (filters: string[], options: RawWorkOptions = {}) => {
+      await using jobs = await awaitReady(this.#bus.work("third", filters, options));
+      await this.#bus.publish("c:ann", "", { priority: 99 });
+      await (await takeJob(jobs)).ack();
+    };
+    await finishJob(["a:*", "c:*"], { coalesce: true, history: 0 });
+    await finishJob(["c:*"], { order: "none", limitPerId: 1 });
+    this.now += HOUR_MS;
+    await finishJob(["a:*", "c:*"]);
+    await this.#bus.groups.removeFilter("third", "a:*");
+    await this.#bus.groups.delete("third");
   }
 
   #end(job: ModelJob): void {
@@ -134,9 +155,16 @@ async function runModel(rules: RawWorkOptions, seed: number): Promise<void> {
   Date.now = () => model.now;
   // Without a history, only the group's record of forgotten jobs keeps them from running again.
   const options = { ...rules, history: 0, retries: Infinity, backoffMs: [0, 0], graceMs: HOUR_MS } as const;
-  await using all = await awaitReady(bus.work("g", ["a:*", "b:*"], options));
-  await using onlyA = await awaitReady(other.work("g", "a:*", options));
-  await using onlyB = await awaitReady(other.work("g", "b:*", options));
+  await using workers = new AsyncDisposableStack();
+  const takes: (() => Promise<void>)[] = [];
+  for (const group of GROUPS) {
+    const all = workers.use(await awaitReady(bus.work(group, ["Shared", "a:*", "b:*"], options)));
+    takes.push(() => model.take(group, all, ""));
+    for (const type of ["a", "b"]) {
+      const subset = workers.use(await awaitReady(other.work(group, ["Shared", `${type}:*`], options)));
+      takes.push(() => model.take(group, subset, type));
+    }
+  }
   let commits = 0;
   using _rollbacks = beforeEachCommit(() => {
     if (++commits % 17 === 0) throw createSqliteError("locked");
@@ -144,15 +172,14 @@ async function runModel(rules: RawWorkOptions, seed: number): Promise<void> {
   const publish = () => model.publish();
   const answer = () => model.answer();
   const steps = [
-    ...[publish, publish, publish, publish, answer, answer, answer],
-    () => model.take(all, ""),
-    () => model.take(onlyA, "a"),
-    () => model.take(onlyB, "b"),
-    () => model.remove(),
+    ...[publish, publish, publish, publish, answer, answer, answer, answer, answer],
+    ...takes,
+    () => model.pick([true, false]) ? model.remove() : model.retry(),
     () => model.now += model.pick([1, HOUR_MS]),
   ];
   for (let step = 1; step <= STEPS; step++) {
-    if (step % 80 === 0) await model.publishFillers("b", PAGE_SIZE);
+    if (step % 100 === 0) await model.publishFillers("b", PAGE_SIZE);
+    if (step % 120 === 0) await model.runThirdGroup();
     await model.pick(steps)();
   }
 }

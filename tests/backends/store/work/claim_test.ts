@@ -21,19 +21,36 @@ function stopPolls(): Disposable {
 }
 
 /** Asks for some jobs in one claim, and returns the number of running jobs after it. */
-async function countClaimed(bus: MemoryBus, jobs: Jobs, demand: number): Promise<number> {
+async function countClaimed(bus: MemoryBus, jobs: Jobs, demand: number, group = "g"): Promise<number> {
   for (let count = 0; count < demand; count++) jobs.next();
   // This change shares its transaction with the claim, or follows it.
-  for (const _ of [1, 2]) await bus.groups.resume("g");
-  return (await bus.groups.list())[0].jobs.running;
+  for (const _ of [1, 2]) await bus.groups.resume(group);
+  return (await bus.groups.jobs(group, ["running"])).length;
 }
 
 Deno.test("a claim checks the group's limit and rate before each of its jobs", async () => {
   for (const options of [{ limit: 2 }, { rate: { jobs: 2, periodMs: HOUR_MS } }]) {
     await using bus = new MemoryBus();
     await using jobs = await awaitReady(bus.work("g", ">", options));
+    await using twin = await awaitReady(bus.work("twin", ">", options));
     await publishMany(bus, 5, () => "a");
     assert.equal(await countClaimed(bus, jobs, 4), 2);
+    assert.equal(await countClaimed(bus, twin, 4, "twin"), 2);
+  }
+});
+
+Deno.test("each attempt counts against the rate of its own group for exactly one period", async () => {
+  await using bus = new MemoryBus();
+  const start = Date.now();
+  let elapsedMs = 0;
+  using _clock = replaceMethod(Date, "now", () => start + elapsedMs);
+  await using jobs = await awaitReady(bus.work("g", ">", { rate: { jobs: 2, periodMs: 1000 } }));
+  const others = [1, 9].map((jobs) => bus.work(`fast${jobs}`, ">", { rate: { jobs, periodMs: 1 } }));
+  await publishMany(bus, 9, () => "a");
+  for (const [ms, begun] of [[0, 1], [400, 2], [999, 2], [1000, 3], [1399, 3], [1400, 4], [1999, 4], [2000, 5]]) {
+    elapsedMs = ms;
+    await Promise.all(others.map(takeJob));
+    assert.equal(await countClaimed(bus, jobs, 1), begun, `after ${ms} ms`);
   }
 });
 
@@ -64,9 +81,24 @@ Deno.test("the next job waits for a lost attempt whose job has ended, while that
     await using jobs = await awaitReady(bus.work("g", ">", { ...options, retries: 0, graceMs: HOUR_MS }));
     await publishMany(bus, 2, () => "a:ann");
     await (await takeJob(jobs)).perform({ type: "abandon" });
+    // A narrower worker rearranges the queues.
+    await (await awaitReady(bus.work("g", "b:*"))).return();
+    assert.equal((await bus.groups.jobs("g"))[1].state, "retrying");
     await bus.publish("a:bob", "", { priority: -1 });
     assert.equal((await takeJob(jobs)).topic, "a:bob");
   }
+});
+
+Deno.test("a job gets the slot of the lost attempt that stops first", async () => {
+  await using bus = new MemoryBus();
+  await using _idle = await awaitReady(bus.work("g", ">", { limitPerId: 2 }));
+  await publishMany(bus, 3, () => "a:ann");
+  for (const graceMs of [HOUR_MS, 3 * HOUR_MS]) {
+    await using lost = bus.work("g", ">", { graceMs, backoffMs: [0, 0] });
+    await takeJob(lost);
+  }
+  const [first, , next] = await bus.groups.jobs("g");
+  assert.equal(next.due, first.due);
 });
 
 Deno.test("due retries and new jobs of one priority alternate", async () => {

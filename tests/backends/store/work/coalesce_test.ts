@@ -39,6 +39,23 @@ Deno.test("a backlog of several pages runs one job for each topic, and each repl
   assert.deepEqual(replaced.map(({ reason }) => reason), expected);
 });
 
+Deno.test("a group replaces a job only by one of its own", async () => {
+  for (const last of ["third", "fourth"]) {
+    await using bus = new MemoryBus();
+    await using jobs = await startCoalescing(bus);
+    await using twin = await awaitReady(bus.work("twin", ">", { order: "topic" }));
+    await bus.publish("doc:a", "first");
+    await publishNumbers(bus, 300, () => "bulk");
+    for (const text of ["second", "third"]) await bus.publish("doc:a", text);
+    await bus.publish("urgent", "", { priority: 1 });
+    // The twin reads one page only. So the topic's newest job is the twin's, with the oldest event.
+    for (const worker of [jobs, twin]) await takeJob(worker);
+    if (last !== "third") await bus.publish("doc:a", last);
+    assert.deepEqual(await runJobs(bus, jobs), [last, "299"]);
+    assert.deepEqual(await bus.groups.jobs("twin", ["cancelled"]), []);
+  }
+});
+
 Deno.test("edits during a run wait for its end, and cause one more run", async () => {
   await using bus = new MemoryBus();
   await using jobs = await startCoalescing(bus);
@@ -69,7 +86,7 @@ Deno.test("an edit runs in the place of a retry, once that is due", async () => 
   await using jobs = await startCoalescing(bus);
   const { id } = await bus.publish("doc:a", "1");
   await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
-  await bus.publish("doc:a", "2");
+  await bus.publish("doc:a", "2", { priority: 1 });
   assert.deepEqual(await runJobs(bus, jobs), []);
   await bus.groups.retry("g", [id]);
   assert.deepEqual(await runJobs(bus, jobs), ["2"]);

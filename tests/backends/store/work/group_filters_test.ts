@@ -106,6 +106,9 @@ Deno.test("a new filter skips only its own events among those that a narrower wo
   for (const topic of ["x.slow", "x.new"]) await bus.publish(topic, `earlier ${topic}`);
   await (await awaitReady(bus.work("g", "fast"))).return();
   await bus.publish("x.new", "later");
+  // The progress of other groups does not count.
+  for (const filter of [["fast", "x.slow"], "fast"]) await (await awaitReady(bus.work("twin", filter))).return();
+  await (await awaitReady(bus.work("idle", "fast"))).return();
   await using jobs = bus.work("g", "x.*");
   assert.deepEqual([(await takeJob(jobs)).text(), (await takeJob(jobs)).text()], ["earlier x.slow", "later"]);
 });

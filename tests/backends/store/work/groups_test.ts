@@ -1,8 +1,8 @@
-/** Work groups while operators list, retry and drop jobs. */
+/** Work groups while operators list, retry and drop jobs, and while their order changes. */
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { BusError } from "../../../../mod.ts";
-import { takeJob } from "../../../support/reading.ts";
+import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("an operator can list dead jobs while another one drops them", async () => {
@@ -32,4 +32,56 @@ Deno.test("a drop of all dead jobs spares one that another operator retries mean
   await bus.publish("a", "");
   await (await takeJob(jobs)).fail();
   assert.deepEqual(await Promise.all([bus.groups.retry("g"), bus.groups.drop("g")]), [1, 0]);
+});
+
+Deno.test("only a group's own unfinished jobs keep it from getting an order", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g"));
+  await using twin = await awaitReady(bus.work("twin"));
+  const setOrder = () => bus.work("g", ">", { order: "topic" }).ready;
+  const assertRefused = () => assert.rejects(setOrder(), /it has unfinished jobs/);
+  const { id } = await bus.publish("a", "");
+  const [job] = await Promise.all([jobs, twin].map(takeJob));
+  await assertRefused();
+  await bus.groups.retry("g", [id]);
+  await assertRefused();
+  await job.release();
+  await assertRefused();
+  await bus.groups.retry("g", [id]);
+  await assertRefused();
+  await (await takeJob(jobs)).fail();
+  await setOrder();
+});
+
+Deno.test("the end of an order frees the blocked jobs, and leaves the others as they are", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { order: "topic" }));
+  for (const topic of "abab") await bus.publish(topic, "");
+  await takeJob(jobs);
+  await (await takeJob(jobs)).retry({ delayMs: 3_600_000 });
+  const before = await bus.groups.jobs("g");
+  await bus.work("g", ">", { order: "none" }).ready;
+  assert.deepEqual(await bus.groups.jobs("g"), before);
+  for (const { id } of before.slice(2)) assert.equal((await takeJob(jobs)).id, id);
+});
+
+Deno.test("a dead job that an operator retries waits for the running job of its topic", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { order: "topic" }));
+  for (const topic of "aa") await bus.publish(topic, "");
+  await (await takeJob(jobs)).fail();
+  await takeJob(jobs);
+  await bus.groups.retry("g");
+  await bus.publish("later", "", { priority: -1 });
+  assert.equal((await takeJob(jobs)).topic, "later");
+});
+
+Deno.test("an operator cannot retry a cancelled job whose filter the group has lost", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await (await awaitReady(bus.work("g", ["a", "b"]))).return();
+  const ids = [(await bus.publish("a", "")).id, (await bus.publish("b", "")).id];
+  await bus.groups.cancel("g", ids);
+  await bus.groups.removeFilter("g", "a");
+  assert.equal(await bus.groups.retry("g", ids), 1);
 });

@@ -1,8 +1,8 @@
 /** The history of a group in a directory: finished jobs, their attempts and their output. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
-import { takeJob } from "../../../support/reading.ts";
+import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("another process finds a finished job with its payload, and each attempt with its output", async () => {
@@ -45,8 +45,12 @@ Deno.test("another process finds a finished job with its payload, and each attem
 Deno.test("a running attempt shows the end of its output so far", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
+  await bus.publish("other", "");
   const { id } = await bus.publish("a", "");
   await using jobs = bus.work("g");
+  const other = await takeJob(jobs);
+  other.log("foreign");
+  await other.ack();
   const job = await takeJob(jobs);
   const attempt = async () => (await bus.groups.job("g", id))?.attempts[0];
   assert.deepEqual([(await attempt())?.status, (await attempt())?.output], ["running", ""]);
@@ -63,7 +67,10 @@ Deno.test("a job remembers its last 25 attempts", async () => {
   await using bus = new DirectoryBus(directory.path);
   const { id } = await bus.publish("a", "");
   await using jobs = bus.work("g");
+  await using twin = bus.work("twin");
+  await (await takeJob(twin)).release();
   for (let i = 0; i < 30; i++) await (await takeJob(jobs)).release();
+  assert.equal((await bus.groups.job("twin", id))?.attempts.length, 1);
   const { attempts = [] } = await bus.groups.job("g", id) ?? {};
   assert.deepEqual([attempts.length, attempts[0].number], [25, 6]);
 });
@@ -81,6 +88,29 @@ Deno.test("a group remembers as many done jobs as its history has, and all dead 
   assert.deepEqual([done, dead, waiting], [10, 10, 0]);
   const attempts = async (id: string) => (await bus.groups.job("g", id))?.attempts.length;
   assert.deepEqual([await attempts(ids[6]), await attempts(ids[7])], [0, 1]);
+});
+
+Deno.test("each group remembers the jobs that have ended last, of each state, and counts the others", async () => {
+  await using bus = new MemoryBus();
+  const { now } = Date;
+  using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
+  let time = now();
+  Date.now = () => time;
+  await using twin = await awaitReady(bus.work("twin"));
+  await using jobs = await awaitReady(bus.work("g", ">", { history: 1 }));
+  for (const topic of "abcd") await bus.publish(topic, "");
+  for (const [group, worker] of [["twin", twin], ["g", jobs]] as const) {
+    const taken = await Promise.all(Array.from("abcd", () => takeJob(worker)));
+    await bus.groups.cancel(group, [taken[0].id, taken[1].id]);
+    for (const job of taken.toReversed()) {
+      time++;
+      await (job.topic < "c" ? job.release() : job.ack());
+    }
+  }
+  const listTopics = async (group: string) =>
+    (await bus.groups.jobs(group, ["done", "cancelled"])).map(({ topic }) => topic).join("");
+  assert.deepEqual([await listTopics("g"), await listTopics("twin")], ["ac", "abcd"]);
+  assert.deepEqual((await bus.groups.list()).map(({ done }) => done), [2, 2]);
 });
 
 Deno.test("an event that no worker has seen is a waiting job", async () => {

@@ -1,8 +1,9 @@
 /** Jobs that keep losing their worker run one at a time. */
 import assert from "node:assert/strict";
-import { type Jobs, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { type Jobs, MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { toExpiredLeaseOutcome, WORKER_LOST_REASON } from "../../../../lib/core/work/rules.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Takes a job of each worker, and answers as a hub does when its client has vanished. */
 async function loseJobs(workers: readonly Jobs[], reason = WORKER_LOST_REASON): Promise<void> {
@@ -33,10 +34,40 @@ for (const { name, losses, retries, group, reason } of CASES) {
   });
 }
 
+Deno.test("a job waits for another only if both keep losing their workers", async () => {
+  const retry = async (jobs: Jobs) => (await takeJob(jobs)).retry({ reason: "an error" });
+  const lose = (jobs: Jobs) => loseJobs([jobs]);
+  for (const failures of [[lose], [retry, retry]]) {
+    for (const isSuspectFirst of [true, false]) {
+      await using bus = new MemoryBus();
+      await using _wider = await awaitReady(bus.work("g"));
+      await using suspect = await awaitReady(bus.work("g", "suspect", { backoffMs: [0, 0] }));
+      await using sound = await awaitReady(bus.work("g", "sound", { backoffMs: [0, 0] }));
+      for (const topic of ["suspect", "sound"]) await bus.publish(topic, "failed");
+      for (const fail of [lose, lose]) await fail(suspect);
+      for (const fail of failures) await fail(sound);
+      for (const topic of ["suspect", "sound"]) await bus.publish(topic, "later", { priority: -1 });
+      for (const jobs of isSuspectFirst ? [suspect, sound] : [sound, suspect]) {
+        assert.equal((await takeJob(jobs)).text(), "failed");
+      }
+    }
+  }
+});
+
 Deno.test("the lost jobs of a hub's clients in different groups do not wait for each other", async () => {
   await using bus = new MemoryBus();
   const workers = ["g", "other"].map((group) => bus.work(group, "a", { proxy: true, backoffMs: [0, 0] }));
   await bus.publish("a", "");
+  for (let count = 0; count < 2; count++) await loseJobs(workers);
+  for (const jobs of workers) assert.equal((await takeJob(jobs)).attempt, 3);
+});
+
+Deno.test("the lost jobs of different processes and groups do not wait for each other", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  await using other = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  await bus.publish("a", "");
+  const workers = [bus.work("g", "a", { backoffMs: [0, 0] }), other.work("other", "a", { backoffMs: [0, 0] })];
   for (let count = 0; count < 2; count++) await loseJobs(workers);
   for (const jobs of workers) assert.equal((await takeJob(jobs)).attempt, 3);
 });

@@ -1,6 +1,6 @@
 /** Priorities: each way to set one, and backlogs of many pages. */
 import assert from "node:assert/strict";
-import { takeJob } from "../../../../lib/conformance/support/reading.ts";
+import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
@@ -70,6 +70,25 @@ Deno.test("urgent lanes overtake a backlog, also when one of them has many pages
     await running.ack();
     running = await takeJob(jobs);
     assert.equal(running.topic, "long");
+  }
+});
+
+Deno.test("a busy lane keeps its urgency while another group works through the same lane", async () => {
+  // The rest of the lane takes one page, or two.
+  for (const length of [1, 300]) {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", ">", { order: "topic" }));
+    await using twin = await awaitReady(bus.work("twin", ">", { order: "topic" }));
+    await bus.publish("lane", "", { priority: 1 });
+    await publishMany(bus, 300, (id) => `bulk:${id}`);
+    await publishMany(bus, length, () => "lane", 1);
+    const [first] = [await takeJob(jobs), await takeJob(jobs)];
+    for (let count = 0; count <= length; count++) await (await takeJob(twin)).ack();
+    await bus.publish("late", "", { priority: 2 });
+    await Promise.all(Array.from({ length: 301 }, () => takeJob(twin)));
+    await bus.work("twin", ">", { order: "none" }).ready;
+    await first.ack();
+    for (const topic of ["late", "lane"]) assert.equal((await takeJob(jobs)).topic, topic);
   }
 });
 

@@ -209,7 +209,8 @@ Deno.test("a work group warns of a removed event, although an idle worker has le
   await joinAndLeave(bus, "g", "a");
   await bus.publish("a", "");
   using warnings = captureConsole("warn");
-  await using jobs = bus.work("g");
+  // With a limit per id, the claim reads the page before it serves the worker.
+  await using jobs = bus.work("g", "a", { limitPerId: 1 });
   await takeJob(jobs);
   assert.match(warnings.messages.join(), /were removed before the group g took them$/);
 });
