@@ -3,7 +3,13 @@ import assert from "node:assert/strict";
 import { RawEvent, TEXT_MARK } from "../../../../lib/core/event/event.ts";
 import { RETAIN_HEADER } from "../../../../lib/core/event/headers.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
-import { BatchCache, createFrame, createFrameList, FrameCache } from "../../../../lib/servers/hub/delivery/frames.ts";
+import {
+  BatchCache,
+  createFrame,
+  createFrameList,
+  DeliveryGroup,
+  FrameCache,
+} from "../../../../lib/servers/hub/delivery/frames.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
 import { secondsLater } from "../../../support/clock.ts";
 import { ManualSocket } from "../manual_socket.ts";
@@ -84,6 +90,15 @@ Deno.test("queues that share a list of frames do not change it", () => {
   for (const queue of queues) queue.flush();
   assert.deepEqual([first.frames, second.frames], [["é\nb\nonly the first"], ["é\nb\né\nb"]]);
   assert.equal(shared.list.length, 2);
+});
+
+Deno.test("a client gets no cached batch that differs from its own in any frame", () => {
+  const frames = new Map(Array.from("abc", (text) => [text, createFrame(text)]));
+  const batches = new BatchCache();
+  for (const texts of ["ab", "abc", "ab", "ac", "bc"]) {
+    const { text } = batches.join(Array.from(texts, (text) => frames.get(text) ?? assert.fail()));
+    assert.equal(text, [...texts].join("\n"));
+  }
 });
 
 Deno.test("there is room for stored events when the socket holds no more than its share", async () => {
@@ -257,4 +272,20 @@ Deno.test("a basic client receives the headers of a text that is marked without 
   const parts = { id: "1", time: "2020-01-01T00:00:00Z", topic: "n", headers: { "content-type": TEXT_MARK } };
   const encoded = new FrameCache().event(new RawEvent({ ...parts, payload: new TextEncoder().encode("plain") }));
   assert.deepEqual(JSON.parse(encoded.frame("none").text).headers, parts.headers);
+});
+
+Deno.test("an event does not get the cached frame of another one with its id", () => {
+  const cache = new FrameCache();
+  for (const topic of ["first", "second"]) {
+    const event = new RawEvent({ id: "1", time: "2020-01-01T00:00:00Z", topic, payload: new Uint8Array() });
+    assert.equal(JSON.parse(cache.event(event).frame("none").text).type, topic);
+  }
+});
+
+Deno.test("clients that receive the same events each get the metadata that they have asked for", () => {
+  const event = new RawEvent({ id: "1", time: "2020-01-01T00:00:00Z", topic: "n", payload: new Uint8Array() });
+  const group = new DeliveryGroup("n");
+  group.events.push({ encoded: new FrameCache().event(event), position: "p" });
+  const texts = (["none", "position", "none"] as const).map((level) => group.frames(level).list[0].text);
+  assert.deepEqual(texts.map((text) => JSON.parse(text).position), [undefined, "p", undefined]);
 });

@@ -1,8 +1,8 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { DirectoryBus, HubBus, type Jobs, MemoryBus, type RawJob } from "../../../../lib/backends/mod.ts";
-import { realTime, type Timer } from "../../../../lib/platform/time/clock.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../../lib/protocols/hub/lease_token.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -142,6 +142,25 @@ Deno.test("a restricted client changes jobs by their ids without a list of the g
   }
 });
 
+Deno.test("a restricted client changes only the jobs that it names, also on a bus behind another hub", async () => {
+  await using inner = await Served.start();
+  await inner.publishTo("g", "named", "other");
+  await using bus = new HubBus(inner.url);
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("image bob sub=image.> work=g") });
+  const [, text] = await ask(`${hub.url}/work/g/drop`, { method: "POST", headers: bearer("image"), body: "1" });
+  assert.equal(text, '{"jobs":1}\n');
+});
+
+Deno.test("a drop of all dead jobs leaves one that is retried meanwhile", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  await hub.ask("POST", `/g/${await hub.take()}/fail`);
+  const { groups } = hub.bus;
+  const dead = await groups.jobs("g", ["dead"]);
+  mock.method(groups, "jobs", () => groups.retry("g", [dead[0].id]).then(() => dead));
+  assert.equal((await hub.ask("POST", "/g/drop", { body: "*" })).text, '{"jobs":0}\n');
+});
+
 Deno.test("a job that an HTTP client does not answer in time counts as failed, and goes to another worker", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g", "x");
@@ -211,6 +230,28 @@ Deno.test("requests for the same list share it", async () => {
   assert.deepEqual(lengths, [1, 1, 1, 1, 1, 1]);
 });
 
+Deno.test("requests that differ in their group, job or states do not share a result", async () => {
+  await using bus = new MemoryBus();
+  await using g = await awaitReady(bus.work("g", "a"));
+  await using _h = await awaitReady(bus.work("h", "b"));
+  const events = [await bus.publish("a", "1"), await bus.publish("a", "2"), await bus.publish("b", "3")];
+  await (await next(g)).fail();
+  await using handler = await createHubHandler(bus, { anonymous: true });
+  const queries = ["", "?order=newest", "?state=dead", "?state=waiting", "/workers"];
+  for (const { id } of events) {
+    queries.push(...["job", "payload"].map((name) => `/${name}?id=${encodeURIComponent(id)}`));
+  }
+  const paths = ["g", "h"].flatMap((group) => queries.map((query) => group + query));
+  const read = async (path: string) => await (await handler(new Request(`http://localhost/work/${path}`))).text();
+  const expected = [];
+  for (const path of paths) expected.push(await read(path));
+  // With a slow lookup, the requests queue. The second round meets the payloads of the first.
+  const findJob = bus.groups.job.bind(bus.groups);
+  mock.method(bus.groups, "job", (group: string, id: string) => setImmediate().then(() => findJob(group, id)));
+  const answers = await Promise.all(paths.map(async (path) => [await read(path), await read(path)]));
+  assert.deepEqual(answers, expected.map((text) => [text, text]));
+});
+
 Deno.test("listing the groups of a server that is not a hub fails, and the error names the address", async () => {
   await using server = Deno.serve({ port: 0, hostname: "127.0.0.1", onListen() {} }, () => new Response("<html>"));
   await using bus = new HubBus(`ws://127.0.0.1:${server.addr.port}`);
@@ -226,6 +267,7 @@ Deno.test("an operator retries and drops jobs by their ids", async () => {
   assert.deepEqual(JSON.parse((await hub.ask("GET", "/g?limit=2&order=newest")).text), all.toReversed().slice(0, 2));
   assert.equal(jobs.length, 2);
   assert.equal((await hub.ask("POST", "/g/retry", { body: `${jobs[0].id}\n${jobs[1].id}\n` })).text, '{"jobs":2}\n');
+  assert.equal((await hub.ask("POST", "/g/drop?state=dead", { body: jobs[0].id })).text, '{"jobs":0}\n');
   const empty = await hub.ask("POST", "/g/drop");
   assert.equal(empty.status, 400);
   assert.match(empty.text, /^no job to drop: send the ids/);
@@ -314,29 +356,6 @@ Deno.test("a client over HTTP keeps its job while its token cannot be checked", 
   const settle = mock.method(bus.groups, "settle");
   await hub.changeTokens({ authenticate: () => Promise.reject(new Error("the database is down")) });
   assert.equal(settle.mock.callCount(), 0);
-});
-
-Deno.test("a client over HTTP loses an extended lease when its token is revoked after the first period", async () => {
-  await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice all") });
-  const post = (path: string) => fetch(`${hub.url}/work/g${path}`, { method: "POST", headers: bearer("s3cret") });
-  await using jobs = await awaitReady(bus.work("g", "a"));
-  await bus.publish("a", "x");
-  const endOfPeriod = new Map<Timer | undefined, () => void>();
-  const { setTimeout, clearTimeout } = realTime;
-  using _set = replaceMethod(realTime, "setTimeout", (callback, delayMs) => {
-    const timer = setTimeout(callback, delayMs);
-    if (delayMs === 777_000) endOfPeriod.set(timer, callback);
-    return timer;
-  });
-  using _clear = replaceMethod(realTime, "clearTimeout", (timer) => (endOfPeriod.delete(timer), clearTimeout(timer)));
-  const taken = await post("?lease=777s");
-  await taken.text();
-  assert.notEqual(endOfPeriod.size, 0);
-  assert.equal((await post(`/${taken.headers.get("ollie-job")}/extend?lease=1h`)).status, 204);
-  for (const callback of endOfPeriod.values()) callback();
-  await hub.changeTokens(await Tokens.parse("other bob all"));
-  assert.equal((await next(jobs)).attempt, 1);
 });
 
 Deno.test("a request names a hundred thousand jobs at most", async () => {

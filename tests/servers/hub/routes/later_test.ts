@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { type Clock, systemClock } from "../../../../lib/platform/time/clock.ts";
+import type { DelayedPage } from "../../../../lib/protocols/hub/delayed_page.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
@@ -167,4 +168,25 @@ Deno.test("a hub formats a list of delayed events in several turns", async () =>
   const listing = fetch(`${hub.url}/later`).then((response) => response.json());
   assert(await turnsDuring(listing) >= 8);
   assert.deepEqual(await listing, events);
+});
+
+Deno.test("a page has the delayed events of its kind, topic and range", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await bus.publish("car.tax", "", YEARLY);
+  for (const [day, topic] of ["car.oil", "tax", "bike.oil"].entries()) {
+    await bus.publish(topic, "", { due: `2999-01-0${day + 1}` });
+  }
+  for (
+    const [query, ...expected] of [
+      ["kind=recurring", 1, "car.tax"],
+      ["kind=delayed&offset=1&limit=1", 3, "tax"],
+      ["topic=oil", 2, "car.oil", "bike.oil"],
+      ["topic=tax&kind=delayed", 1, "tax"],
+      ["topic=*.*&offset=1&limit=1", 3, "car.oil"],
+    ]
+  ) {
+    const { matching, events }: DelayedPage = await (await fetch(`${hub.url}/later/page?${query}`)).json();
+    assert.deepEqual([matching, ...events.map(({ topic }) => topic)], expected, `${query}`);
+  }
 });
