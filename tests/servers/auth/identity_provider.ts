@@ -42,11 +42,13 @@ export async function serveKeys() {
     return new Response(site.answer);
   });
   const url = `http://127.0.0.1:${server.addr.port}/keys`;
+  const keys = new RemoteKeys(url);
   const site = {
     provider,
     answer: formatKeySet(provider),
     requests: 0,
-    tokens: new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: new RemoteKeys(url) }),
+    keys,
+    tokens: new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys }),
     args: ["--jwks", url, "--jwt-audience", AUDIENCE, "--jwt-issuer", ISSUER],
     [Symbol.asyncDispose]: () => server.shutdown(),
   };

@@ -5,6 +5,8 @@ import { realTime } from "../../../lib/platform/time/clock.ts";
 import { parseKeySet, parseSecret } from "../../../lib/servers/auth/jwt_keys.ts";
 import { type JwtOptions, JwtTokens } from "../../../lib/servers/auth/jwt_tokens.ts";
 import { RemoteKeys } from "../../../lib/servers/auth/remote_keys.ts";
+import { until } from "../../support/deadline.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { AUDIENCE, formatKeySet, ISSUER, Provider, serveKeys } from "./identity_provider.ts";
 
 /** Sets both clocks of this process forward, until the end of the block. */
@@ -117,9 +119,11 @@ Deno.test("a token that was accepted expires with its claim exp", async () => {
 
 Deno.test("the first tokens of a new key at a URL are accepted, with one request", async () => {
   await using site = await serveKeys();
+  let now = realTime.now();
+  using _ = replaceMethod(realTime, "now", () => now);
   assert(await site.tokens.authenticate(await site.provider.token()));
-  // Fetches have a pause between them.
-  using _ = skipHours(0.001);
+  // Fetches have a pause of a second between them. The tokens wait for its end.
+  now += 999;
   const next = await Provider.make("2");
   site.answer = formatKeySet(site.provider, next);
   const tokens = [await next.token(), await next.token(), await (await Provider.make("3")).token()];
@@ -147,6 +151,33 @@ Deno.test("known keys stay in use for a day while their URL is down", async () =
   await assert.rejects(site.tokens.authenticate(await (await Provider.make("2")).token()), unavailable);
   using _ = skipHours(25);
   await assert.rejects(site.tokens.authenticate(await site.provider.token()), unavailable);
+});
+
+Deno.test("keys that were read again after an outage are as fresh as the first ones", async () => {
+  await using site = await serveKeys();
+  const keys = site.answer;
+  const check = async (hours: number, answer: string) => {
+    using _ = skipHours(hours);
+    site.answer = answer;
+    return (await site.tokens.authenticate(await site.provider.token()))?.name;
+  };
+  assert.deepEqual([await check(0, keys), await check(20, keys), await check(30, "back soon")], ["ann", "ann", "ann"]);
+  // The day is over, so this token waits for the keys.
+  assert.equal(await check(45, keys), "ann");
+  assert.equal(await check(46, formatKeySet()), undefined);
+});
+
+Deno.test("keys that are marked stale stay in use during an outage, and a withdrawn one ends with it", async () => {
+  await using site = await serveKeys();
+  const isAccepted = async () => await site.tokens.authenticate(await site.provider.token()) !== undefined;
+  assert(await isAccepted());
+  site.answer = "back soon";
+  site.keys.markStale();
+  using _outage = skipHours(0.001);
+  assert.deepEqual([await isAccepted(), site.requests], [true, 2]);
+  site.answer = formatKeySet();
+  using _later = skipHours(0.001);
+  await until("the refusal", async () => !await isAccepted());
 });
 
 Deno.test("if a provider has no keys, a hub asks it again only after a pause, even if invented tokens keep coming", async () => {

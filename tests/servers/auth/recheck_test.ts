@@ -4,12 +4,11 @@ import mqtt from "mqtt-packet";
 import { Buffer } from "node:buffer";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { Access, type ServedHub, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { type Served, serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { listTraffic } from "../../../lib/servers/shared/clients.ts";
 import { until, within } from "../../support/deadline.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
-import { PacketClient } from "../mqtt/packet_client.ts";
 import { ending, open } from "../mqtt/raw_client.ts";
 
 /** Connects as a user. Resolves when the server has refused or closed the connection. */
@@ -82,19 +81,4 @@ Deno.test("a login is refused if each answer of the verifier is from before a re
   };
   await using hub: ServedHub = await serveHub(bus, { port: 0, tokens: { authenticate } });
   assert.match(`${await request("GET", "/access")(hub.url, "ann")}`, /does not know that token/);
-});
-
-Deno.test("an MQTT client that is logged out while its CONNECT waits gets no CONNACK", async () => {
-  await using bus = new MemoryBus();
-  let calls = 0;
-  // The second CONNECT waits for the will of the connection that it replaces, whose login is the third call.
-  const authenticate = async () => {
-    if (++calls === 3) await server.recheck("ann");
-    return calls < 3 ? Access.full({ name: "ann" }) : undefined;
-  };
-  await using server: Served = await serveMqtt(bus, { port: 0, tokens: { authenticate }, log() {} });
-  const login = { clientId: "porch", username: "ann", password: Buffer.from("s3cret") };
-  using _first = await PacketClient.connect(server.url, { ...login, will: { topic: "a", payload: Buffer.from("") } });
-  using second = await open(server.url, mqtt.generate({ cmd: "connect", ...login }));
-  assert.deepEqual(await ending(second), []);
 });

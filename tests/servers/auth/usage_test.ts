@@ -2,15 +2,17 @@
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import type { BatchEvent } from "../../../lib/core/bus/bus.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import type { Visitor } from "../../../lib/servers/auth/visitor.ts";
-import { Access, ClientLimiter, type ClientLimits } from "../../../lib/servers/hub/mod.ts";
+import { Access, ClientLimiter, type ClientLimiterOptions } from "../../../lib/servers/hub/mod.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { skipTime } from "../../support/turns.ts";
 import { createVisitor } from "./visitors.ts";
 
 const OVERLOADED = { code: "overloaded" };
 
 /** Returns a function that creates the clients of one bus. The user `root` has a full token. */
-function limitUsers(limits: ClientLimits) {
+function limitUsers(limits: ClientLimiterOptions) {
   const bus = new MemoryBus();
   const limiter = new ClientLimiter(limits);
   const createAccess = (name: string) =>
@@ -54,10 +56,51 @@ for (const [subject, step] of Object.entries(STEPS)) {
 Deno.test("an upload that waits counts as a connection of its user", async () => {
   await using users = limitUsers({ connections: 1 });
   const body = Promise.withResolvers<Uint8Array>();
-  const uploads = Array.from({ length: 5 }, () => users.connect("ann").limitUpload(() => body.promise));
-  const refused = assert.rejects(users.connect("ann").limitUpload(() => body.promise), OVERLOADED);
+  const upload = () => users.connect("ann").limitUpload(() => body.promise);
+  const uploads = Array.from({ length: 4 }, upload);
+  // The limiter removes its idle users meanwhile.
+  skipTime(3_600_000);
+  users.connect("bob").checkConnections();
+  uploads.push(upload());
+  const refused = assert.rejects(upload(), OVERLOADED);
   body.resolve(new Uint8Array());
   await Promise.all([refused, ...uploads]);
+  users.connect("ann").checkConnections();
+});
+
+Deno.test("a connection that ends frees one place, however often it reports that", async () => {
+  await using users = limitUsers({ connections: 2, names: { ann: { events: 5 } } });
+  const ann = users.connect("ann");
+  const [remove] = [ann.addConnection(), ann.addConnection()];
+  remove();
+  remove();
+  ann.checkConnections();
+  ann.addConnection();
+  assert.throws(() => ann.checkConnections(), OVERLOADED);
+});
+
+for (const [rate, events, bytes] of [["events", 2, 0], ["bytes", 0, 2]] as const) {
+  Deno.test(`the rate of ${rate} allows a burst of five seconds after any pause, and counts no refusal`, async () => {
+    await using users = limitUsers({ [rate]: 2 });
+    let now = Math.ceil(realTime.now());
+    using _clock = replaceMethod(realTime, "now", () => now);
+    const passed = [];
+    for (const pauseMs of [0, 999, 1, 2000, 3_600_000]) {
+      now += pauseMs;
+      const results = await Promise.allSettled(
+        Array.from({ length: 10 }, () => Promise.try(() => users.connect("ann").chargeRate(events, bytes))),
+      );
+      passed.push(results.filter(({ status }) => status === "fulfilled").length);
+    }
+    // The last request of a burst goes into debt.
+    assert.deepEqual(passed, [6, 0, 1, 2, 6]);
+  });
+}
+
+Deno.test("each event beyond the rate of a connection waits behind the earlier ones", async () => {
+  await using users = limitUsers({ events: 0.001 });
+  const delays = [1, 2, 3].map(() => users.connect("ann").reserveRate(LARGE_EVENT));
+  assert.deepEqual(delays.map((delayMs) => Math.round(delayMs / 1e6)), [0, 1, 2]);
 });
 
 Deno.test("the quota of schedules holds within a batch, and for clients that publish at once", async () => {
@@ -94,8 +137,11 @@ Deno.test("the payloads of a user's schedules count together, and one that can n
   assert.deepEqual(await publish(users.connect("ann"), ...schedules), ["refused", "ok", "overloaded", "ok"]);
 });
 
-Deno.test("a limiter forgets no user who has a connection, or a schedule in progress", async () => {
+Deno.test("a limiter forgets no user who has a connection, a debt, or a schedule in progress", async () => {
   await using users = limitUsers({ connections: 1, schedules: 1 });
+  users.connect("idle");
+  users.connect("dan").chargeRate(1e9, 0);
+  users.connect("eve").chargeRate(0, 1e12);
   users.connect("ann").addConnection();
   const first = publish(users.connect("bob"), createSchedule());
   skipTime(3_600_000);
@@ -104,4 +150,5 @@ Deno.test("a limiter forgets no user who has a connection, or a schedule in prog
   const second = publish(users.connect("bob"), createSchedule());
   assert.deepEqual([await first, await second], [["ok"], ["overloaded"]]);
   assert.throws(() => users.connect("ann").checkConnections(), OVERLOADED);
+  for (const name of ["dan", "eve"]) assert.throws(() => users.connect(name).chargeRate(1, 1), OVERLOADED);
 });

@@ -7,6 +7,7 @@ import { type ConnectionStatus, serveHub, Tokens } from "../../../lib/servers/hu
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import { ClientRecord, Traffic } from "../../../lib/servers/shared/clients.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -106,6 +107,20 @@ Deno.test("a client that connects for each event or poll has one line, until ten
   const { now } = realTime;
   using _later = replaceMethod(realTime, "now", () => now() + 10_000);
   assert.deepEqual(await servers.list(), []);
+});
+
+Deno.test("a request continues only the line of a client with its user, address, filters and group", () => {
+  const traffic = new Traffic("http");
+  const first = { name: "ann", address: "10.0.0.1", filter: "a", group: "g" };
+  for (const difference of [{}, {}, { name: "bob" }, { address: "10.0.0.2" }, { filter: "b" }, { group: "h" }]) {
+    const { name, address, filter, group } = { ...first, ...difference };
+    const [poll, publisher] = [1, 2].map(() => Object.assign(new ClientRecord(traffic, address), { name }));
+    poll.openPoll({ listFilters: () => [filter], groups: [group], unreadTime: undefined });
+    poll.close();
+    publisher.recordDropped();
+  }
+  // A publisher has neither filters nor a group.
+  assert.deepEqual([traffic.countConnected(), traffic.listClients().length], [5, 5 + 3]);
 });
 
 Deno.test("a client stays in the list with its total while the bus refuses its events", async () => {
