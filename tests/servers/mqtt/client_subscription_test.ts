@@ -29,6 +29,45 @@ for (const published of [["1"], ["1", "2"]]) {
   });
 }
 
+/** Makes the live events of a bus lag behind its searches, until the returned function is called. */
+function holdLiveEvents(bus: RawBus): () => void {
+  const { promise: released, resolve } = Promise.withResolvers<void>();
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    const subscription = subscribe(filter, options);
+    const next = subscription.next.bind(subscription);
+    if (options?.until === undefined) subscription.next = () => released.then(next);
+    return subscription;
+  };
+  return resolve;
+}
+
+Deno.test("a client ends with the newest value if an older live one follows the retained one", async () => {
+  await using served = await serveDirectory();
+  const release = holdLiveEvents(served.bus);
+  using client = await PacketClient.connect(served.url);
+  await client.subscribe("end");
+  for (const text of "12") await served.bus.publish("a", text, RETAINED);
+  await client.subscribe("a");
+  assert.deepEqual(await client.texts(1), ["2"]);
+  release();
+  await served.bus.publish("end", "end");
+  assert.deepEqual(await client.texts(3), ["1", "2", "end"]);
+});
+
+Deno.test("a subscription gets a live event that another one has got as a retained message", async () => {
+  await using served = await serveDirectory();
+  const release = holdLiveEvents(served.bus);
+  using client = await PacketClient.connect(served.url);
+  await client.subscribe("+", { rh: 2 }, 1);
+  await served.bus.publish("a", "1", RETAINED);
+  await client.subscribe("a", {}, 2);
+  const nextIdentifier = async () => (await client.next("publish")).properties?.subscriptionIdentifier;
+  assert.equal(await nextIdentifier(), 2);
+  release();
+  assert.equal(await nextIdentifier(), 1);
+});
+
 Deno.test("a client that leaves during its retained messages receives all of them when it returns", async () => {
   await using served = await serveDirectory();
   for (const topic of ["a", "b"]) await served.bus.publish(topic, topic, RETAINED);

@@ -59,11 +59,16 @@ Deno.test("a client is disconnected when its token loses any one of its filters"
   await assert.rejects(client.next("pingresp"), /has closed the connection/);
 });
 
-Deno.test("another user with the same client identifier neither closes nor resumes a session", async () => {
-  await using served = await serveMemory({ tokens: await Tokens.parse("a ann sub=hr\nb bob sub=hr") });
-  using ann = await PacketClient.connect(served.url, withToken("a", DURABLE));
-  using bob = await PacketClient.connect(served.url, withToken("b", DURABLE));
-  assert.deepEqual([bob.isSessionPresent, await ann.ping()], [false, 0]);
+Deno.test("a client neither closes nor resumes the session of another user or identifier", async () => {
+  await using served = await serveMemory({ tokens: await Tokens.parse("a ann sub=hr\nb anna sub=hr") });
+  using clients = new DisposableStack();
+  const connected = [];
+  // Name and identifier together spell the same twice. The server assigns an identifier in place of an empty one.
+  for (const [token, clientId] of [["a", "ab"], ["b", "ab"], ["b", "b"], ["a", ""], ["a", ""]]) {
+    const fields = withToken(token, { ...DURABLE, clientId, clean: clientId === "" });
+    connected.push(clients.use(await PacketClient.connect(served.url, fields)));
+  }
+  for (const client of connected) assert.deepEqual([client.isSessionPresent, await client.ping()], [false, 0]);
 });
 
 for (const filter of ["home/#", "$share/g/home/#"]) {

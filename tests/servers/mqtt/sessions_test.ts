@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { Sessions } from "../../../lib/servers/mqtt/sessions.ts";
+import { secondsLater } from "../../support/clock.ts";
 
 const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
 
@@ -19,6 +20,14 @@ Deno.test("a session is kept as long as its client wants", async () => {
   assert.equal(isPresent, false);
 });
 
+Deno.test("a session expires its lifetime after its last connection, also between two sweeps", async () => {
+  const sessions = new Sessions(10);
+  for (const [seconds, expected] of [[0, false], [50, true], [100, true], [170, false]] as const) {
+    using _ = secondsLater(seconds);
+    assert.equal(await isKept(sessions, "a"), expected, `after ${seconds} s`);
+  }
+});
+
 Deno.test("the oldest sessions are removed if there are too many", async () => {
   const sessions = new Sessions(2);
   for (const name of ["a", "b", "c"]) await isKept(sessions, name);
@@ -28,9 +37,12 @@ Deno.test("the oldest sessions are removed if there are too many", async () => {
 });
 
 Deno.test("the sessions of one user do not displace that of another", async () => {
-  const sessions = new Sessions(3);
-  for (const name of ["ann a", "eve a", "eve b", "eve c", "eve d"]) await isKept(sessions, name);
-  assert.equal(await isKept(sessions, "ann a"), true);
+  const sessions = new Sessions(5);
+  // A session that returns counts once, and a space in a client identifier makes no new user.
+  for (const name of ["ann a", "ann b", "ann b", "ann b", "eve a a", "eve b b", "eve c c", "eve d d", "eve e e"]) {
+    await isKept(sessions, name);
+  }
+  assert.deepEqual([await isKept(sessions, "ann a"), await isKept(sessions, "ann b")], [true, true]);
 });
 
 Deno.test("if a kept session shrinks, the limit counts only what is left of it", async () => {

@@ -21,6 +21,19 @@ Deno.test("the clients of a shared subscription take turns, and get no retained 
   assert.deepEqual(await other.texts(4), [..."1234"]);
 });
 
+Deno.test("a shared subscription has the messages of its own filter, also after a client has left it", async () => {
+  await using served = await serveMemory();
+  using leaving = await PacketClient.connect(served.url);
+  using ann = await PacketClient.connect(served.url);
+  using bob = await PacketClient.connect(served.url);
+  for (const client of [leaving, ann]) await client.subscribe(JOBS);
+  await bob.subscribe("$share/workers/mail/+");
+  await leaving.send({ cmd: "unsubscribe", messageId: 9, unsubscriptions: [JOBS] });
+  await leaving.next("unsuback");
+  for (const topic of ["mail.a", "job.a"]) await served.bus.publish(topic, topic);
+  assert.deepEqual([await ann.texts(1), await bob.texts(1)], [["job.a"], ["mail.a"]]);
+});
+
 Deno.test("a client without room delays no other client of its shared subscription", async () => {
   await using served = await serveMemory();
   using stuck = await PacketClient.connect(served.url, { properties: { receiveMaximum: 1 } });

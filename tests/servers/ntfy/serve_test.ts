@@ -260,6 +260,48 @@ Deno.test("one scheduled message stays when several with the same sequence id ar
   }
 });
 
+Deno.test("a message cancels only the scheduled messages with exactly its topic and sequence id", async () => {
+  await using bus = new MemoryBus();
+  await using served = serveNtfy(bus, { port: 0 });
+  const schedule = (topic: string, sequence: string, when: object = { due: "2999-01-01" }) =>
+    bus.publish(topic, "", { ...when, headers: { "sequence-id": sequence } });
+  const listIds = async () => new Set((await bus.later.list()).map(({ id }) => id));
+  for (const [topic, sequence] of [["a", "st"], ["abc", "st"], ["ab", "s"], ["ab", "stu"]]) {
+    await schedule(topic, sequence);
+  }
+  await schedule("ab", "st", { cron: "0 3 1 1 *" });
+  const others = await listIds();
+  for (const _ of [1, 2]) await schedule("ab", "st");
+  await ask(`${served.url}/ab/st/clear`, { method: "PUT" });
+  assert.equal((await listIds()).size, others.size + 2);
+  await post(`${served.url}/ab/st`, "now");
+  assert.deepEqual(await listIds(), others);
+});
+
+Deno.test("a poll returns the stored and the scheduled messages that meet all its conditions", async () => {
+  await using served = serveDirectory();
+  const { id } = await served.bus.publish("a", "1", { headers: { title: "T", tags: "x,y" } });
+  await served.bus.publish("a", "12", { headers: { title: "T2", tags: "x", priority: "5" } });
+  await served.bus.publish("a", "later", { headers: { title: "T", priority: "5" }, due: "2100-01-01" });
+  for (
+    const [query, ...expected] of [
+      [`id=${id}`, "1"],
+      ["message=1", "1"],
+      ["title=T", "1", "later"],
+      ["tags=x", "1", "12"],
+      ["tags=x,y", "1"],
+      ["priority=3,4", "1"],
+      ["title=T&priority=5", "later"],
+      ["since=latest", "12"],
+      [`since=${Date.parse("2099-01-01") / 1000}`, "later"],
+      [`since=${Date.parse("2101-01-01") / 1000}`],
+    ]
+  ) {
+    const [, text] = await ask(`${served.url}/a/raw?poll=1&scheduled=1&${query}`);
+    assert.deepEqual(text.split("\n").slice(0, -1), expected, query);
+  }
+});
+
 Deno.test("a scheduled message stays when the bus refuses the one that replaces it", async () => {
   await using served = serveDirectory();
   await post(`${served.url}/a/s`, "1", { in: "1h" });

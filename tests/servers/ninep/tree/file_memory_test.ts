@@ -208,6 +208,10 @@ Deno.test("a job that was dropped for others is read again from where its client
   const [first, second] = await Promise.all([0, 1].map(() => group.open({ ...how(memory), write: true })));
   assert.equal(await read(first, 4, 7n), "n aa");
   assert.equal(await read(second, 4, 7n), "n bb");
+  // The worker keeps its job if it cancels the read that waits for the content.
+  const cancelled = { offset: 11n, count: 1, backpressure: () => undefined, answer() {}, fail() {} };
+  first.read(cancelled);
+  first.flush(cancelled);
   assert.equal(await read(first, 8000, 11n), `${"a".repeat(7998)}\n`);
   await new Promise<void>((done, fail) => first.write?.({ data: new TextEncoder().encode("done"), done, fail }));
   assert.equal((await bus.groups.jobs("g")).length, 1);

@@ -86,3 +86,10 @@ Deno.test("the attempt of a 9P worker does not count when its server stops", asy
   await until("the end of the attempt", async () => (await readJob())?.state !== "running");
   assert.equal((await readJob())?.failures, 0);
 });
+
+Deno.test("each file of a group has its own qid, by which a mount tells files apart", async () => {
+  await using served = serve();
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const stats = await Promise.all(["g", "g.json", "h"].map((name) => client.stat(`work/${name}`)));
+  assert.equal(new Set(stats.map(({ qid }) => qid.path)).size, 3);
+});
