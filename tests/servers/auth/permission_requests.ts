@@ -11,7 +11,8 @@ const encoder = new TextEncoder();
 function startRequest({ url, token }: Scene, request: string, bodyEnd?: Promise<void>): Promise<Response> {
   const [head, text] = request.split(" < ");
   const [method, path, ...fields] = head.split(" ");
-  const headers = new Headers(fields.map((field) => field.split(/:(.*)/, 2)));
+  const headers = new Headers();
+  for (const [name, value] of fields.map((field) => field.split(/:(.*)/))) headers.append(name, value);
   if (token !== undefined) {
     // ntfy's clients send the token as a password.
     const isBasic = headers.get("authorization") === "Basic";
