@@ -89,6 +89,8 @@ export interface Section {
   readonly bob?: AccessOptions;
   /** The topic of Ann's events; by default `news`. */
   readonly topic?: string;
+  /** The topic of Ann's job; by default one of `mail.*`. */
+  readonly jobTopic?: string;
   /** The things that are on the bus. A `store` and an `event` need a SQLite bus, which takes longer to open. */
   readonly has?: readonly ("store" | "event" | "schedule" | "job" | "dead job" | "lease" | "pause")[];
   /** Replaces {@linkcode SECRETS}. */
@@ -171,10 +173,11 @@ export class Scene extends AsyncDisposableStack {
   }
 
   async #addJob(): Promise<void> {
-    const { has = [] } = this.#section;
-    await using jobs = await awaitReady(this.bus.work(GROUP, ["mail.*", "fax"], { worker: "host-9" }));
-    const { id } = await this.bus.publish(JOB_TOPIC, SECRET, { headers: { [PUBLISHED_BY]: "ann" } });
-    const lease = { id, topic: JOB_TOPIC, secret: "lease" };
+    const { has = [], jobTopic } = this.#section;
+    await using jobs = await awaitReady(this.bus.work(GROUP, ["mail.*", jobTopic ?? "fax"], { worker: "host-9" }));
+    const topic = jobTopic ?? JOB_TOPIC;
+    const { id } = await this.bus.publish(topic, SECRET, { headers: { [PUBLISHED_BY]: "ann" } });
+    const lease = { id, topic, secret: "lease" };
     Object.assign(this.values, { id, job: formatLeaseToken(lease) });
     if (has.includes("job")) return;
     const job = await takeJob(jobs);

@@ -75,6 +75,19 @@ Deno.test("a claim begins no attempt of an expired job", async () => {
   }
 });
 
+Deno.test("a lane goes on when its first job and blocked ones expire together", async () => {
+  for (const options of [{ order: "id" }, { limitPerId: 1 }] as const) {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", ">", options));
+    await publishMany(bus, 3, () => "brief:ann", { ttlMs: HOUR_MS });
+    await bus.publish("lasting:ann", "");
+    await (await takeJob(jobs)).release();
+    using _clock = secondsLater(2 * 3600);
+    await bus.publish("later:bob", "", { priority: -1 });
+    assert.equal((await takeJob(jobs)).topic, "lasting:ann");
+  }
+});
+
 Deno.test("the next job waits for a lost attempt whose job has ended, while that may still run", async () => {
   for (const options of [{ order: "id" }, { limitPerId: 1 }] as const) {
     await using bus = new MemoryBus();

@@ -11,7 +11,7 @@ import {
   sendDuringSecondCheck,
   sendWithSlowBody,
 } from "../../auth/permission_requests.ts";
-import { listFullRows, ONLY_GROUP, ONLY_TOPICS, type Section, testTable } from "../../auth/permission_table.ts";
+import { GROUP, listFullRows, ONLY_GROUP, ONLY_TOPICS, type Section, testTable } from "../../auth/permission_table.ts";
 import { LocalHub } from "../local_hub.ts";
 import { fetchOperations } from "./operations.ts";
 
@@ -199,6 +199,19 @@ const SECTIONS: Section[] = [{
     POST /work/{group}/drop < *     | - | 200 | - | - | 200 dropped
     POST /work/{group}/retry < {id} | - | 200 | - | - | -`,
 }, {
+  name: "for a private dead job, which even a full token cannot see",
+  send: sendDuringLogin,
+  jobTopic: "direct:ann",
+  bob: ALL_PERMISSIONS,
+  has: ["dead job"],
+  secrets: ["s3cret", "direct:ann"],
+  rows: `
+    GET /work/{group}                 | - | 200 | - | - | 200 shows
+    GET /work/{group}/job?id={id}     | - | 404 | - | - | 200 shows
+    GET /work/{group}/payload?id={id} | - | 404 | - | - | 200 shows
+    POST /work/{group}/drop < *       | - | 200 | - | - | 200 dropped
+    POST /work/{group}/retry < *      | - | 200 | - | - | 200 waiting`,
+}, {
   name: "for the texts of a worker",
   send: sendDuringLogin,
   bob: ONLY_TOPICS,
@@ -260,6 +273,22 @@ for (const [lost, bob] of [["group", ONLY_TOPICS], ["topic", ONLY_GROUP]] as con
     bob,
     has: ["job"],
     rows: `POST /work/{group}?filter=mail.* | - | - | 200 shows waiting | 200 shows waiting | 200 shows`,
+  });
+}
+
+// Only all permissions together make an operator.
+for (const [missing, change] of [["other groups", { work: [GROUP] }], ["link", { link: false }]] as const) {
+  SECTIONS.push({
+    name: `for all permissions, of which it lacks only ${missing}`,
+    send: sendDuringLogin,
+    bob: { ...ALL_PERMISSIONS, ...change },
+    has: ["schedule"],
+    rows: `
+      GET /connections               | - | 403 | - | - | -
+      GET /later                     | - | 200 | - | - | -
+      GET /later/page                | - | 200 | - | - | -
+      GET /later/event?id={schedule} | - | 404 | - | - | -
+      DELETE /later?id={schedule}    | - | 404 | - | - | -`,
   });
 }
 
