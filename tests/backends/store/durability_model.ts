@@ -11,6 +11,7 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import * as fc from "fast-check";
 import type { RawBus, RawPublishOptions } from "../../../lib/backends/mod.ts";
+import { chooseRuns } from "../../../lib/conformance/model/property.ts";
 import type { Published } from "../../../lib/core/bus/bus.ts";
 import { hasCode } from "../../../lib/platform/runtime/errors.ts";
 import { until } from "../../support/deadline.ts";
@@ -91,11 +92,6 @@ interface ModelEvent {
   id?: string;
 }
 
-/** Whether another attempt cannot store an event twice. */
-function maySendAgain({ kind, mayBeStored, id }: ModelEvent): boolean {
-  return IS_REPEATABLE[kind] || (!mayBeStored && id === undefined);
-}
-
 /** One bus with its publishers. */
 class History implements AsyncDisposable {
   readonly #directory = temporaryDirectory();
@@ -133,7 +129,7 @@ class History implements AsyncDisposable {
   /** Repeats each event on both handles, publishes the delayed ones, and compares the bus with the model. */
   async finish(): Promise<void> {
     for (const bus of this.#handles) {
-      await this.#publish(bus, this.#events.filter(maySendAgain).map((event) => [event, true]));
+      await this.#publish(bus, this.#listRepeatableEvents().map((event) => [event, true]));
     }
     const [bus] = this.#handles;
     await until("the delayed events", async () => {
@@ -145,8 +141,18 @@ class History implements AsyncDisposable {
     assert.deepEqual(stored, expected.map(({ payload }) => payload).sort());
   }
 
+  /** Lists the events that another attempt cannot store twice. */
+  #listRepeatableEvents(): ModelEvent[] {
+    return this.#events.filter(({ kind, mayBeStored, id }) => {
+      if (id !== undefined) return IS_REPEATABLE[kind];
+      // Copies arrive at least once. If a directory fails to finish the first attempt, it stores the next one, too.
+      if (kind === "copied" && this.#mayFail) return !mayBeStored;
+      return IS_REPEATABLE[kind] || !mayBeStored;
+    });
+  }
+
   #chooseEvent({ kind, hasHeaders, repeats }: Attempt): ModelEvent {
-    const earlier = repeats === undefined ? undefined : this.#events.filter(maySendAgain).at(-1 - repeats);
+    const earlier = repeats === undefined ? undefined : this.#listRepeatableEvents().at(-1 - repeats);
     const event = earlier ?? this.#createEvent(kind, hasHeaders);
     event.mayBeStored = true;
     return event;
@@ -211,7 +217,7 @@ class History implements AsyncDisposable {
   }
 }
 
-/** Runs random histories on a store. A failure has the seed, and the rounds. */
+/** Runs random histories on a store. `OLLIE_MODEL_RUNS` runs other ones. A failure has the seed, and the rounds. */
 export async function checkDurability(store: ModelledStore, histories: number): Promise<void> {
   const generatedRounds = fc.array(generateRound(store.faults), { minLength: 20, maxLength: 20 });
   const property = fc.asyncProperty(
@@ -226,5 +232,5 @@ export async function checkDurability(store: ModelledStore, histories: number): 
     },
   );
   // To shrink a history would take minutes.
-  await fc.assert(property, { numRuns: histories, endOnFailure: true });
+  await fc.assert(property, { ...chooseRuns(histories, 1), endOnFailure: true });
 }
