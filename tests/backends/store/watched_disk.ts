@@ -50,6 +50,8 @@ export class WatchedDisk implements Disposable {
   /** The paths of the files whose content is synced, and of those whose name is synced. */
   readonly #syncedFiles = new Set<string>();
   readonly #syncedNames = new Set<string>();
+  /** The file whose content a hard link shares, by the path of the link. */
+  readonly #linkedFiles = new Map<string, string>();
   /** The keys and the producers as of the last synced commit. */
   #syncedLedger = "";
   #plan: { readonly fault: Fault; readonly outcomes: boolean[] } | undefined;
@@ -83,7 +85,8 @@ export class WatchedDisk implements Disposable {
 
   /** Whether the content and the name of a file are synced. A missing file needs no sync. */
   hasSyncedFile(path: string): boolean {
-    return !exists(path) || (this.#syncedFiles.has(path) && this.#syncedNames.has(path));
+    const hasSyncedContent = this.#syncedFiles.has(path) || this.#syncedFiles.has(this.#linkedFiles.get(path) ?? path);
+    return !exists(path) || (hasSyncedContent && this.#syncedNames.has(path));
   }
 
   #isFailing(fault: Fault): boolean {
@@ -91,11 +94,15 @@ export class WatchedDisk implements Disposable {
   }
 
   #watchFiles(countTurns: () => number): void {
-    const { openSync, renameSync } = Deno;
+    const { linkSync, openSync, renameSync } = Deno;
     this.#replacements.use(replaceMethod(Deno, "openSync", (name, options) => {
       const file = openSync(name, options);
       file.sync = () => this.#syncFile(file, String(name), countTurns());
       return file;
+    }));
+    this.#replacements.use(replaceMethod(Deno, "linkSync", (file, link) => {
+      linkSync(file, link);
+      this.#linkedFiles.set(link, file);
     }));
     this.#replacements.use(replaceMethod(Deno, "renameSync", (from, to) => {
       if (basename(dirname(String(to))) === "events" && this.#isFailing("rename")) {
