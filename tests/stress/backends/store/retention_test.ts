@@ -10,7 +10,8 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
   Deno.test(`a client of a hub on ${store} receives a whole burst, of which retention keeps five`, async () => {
     using directory = temporaryDirectory();
     const address = `${scheme}${directory.path}/bus`;
-    await using hub = await HubProcess.start("--retention=keep-per-topic=5", address);
+    // The client shares its thread with the publisher. As a slow consumer it would resume, and rightly get a gap.
+    await using hub = await HubProcess.start("--retention=keep-per-topic=5", "--max-buffer=64M", address);
     await using client = await openRawBus(`ws://127.0.0.1:${hub.port}`);
     await using bus = await openRawBus(address);
     await using events = client.subscribe("a", REJECT_ON_LOSS);
