@@ -23,11 +23,14 @@ Deno.test("a read finds its events when another subscription is rebuilding the i
 
   Deno.removeSync(`${directory.path}/index`, { recursive: true });
   const { add } = EventIndex.prototype;
+  let hasRebuilt = false;
   using _ = replaceMethod(EventIndex.prototype, "add", function (this: EventIndex, ...names: Parameters<typeof add>) {
+    hasRebuilt = true;
     account[Symbol.dispose]();
     return add.apply(this, names);
   });
-  await read("none");
+  // An index that has just checked its files does not notice the removal at once.
+  await until("the rebuild", () => read("none").then(() => hasRebuilt));
   assert.deepEqual(await colors, ["red"]);
 });
 
