@@ -69,7 +69,9 @@ test("the latest event stays while one that was dated in the future does", async
 });
 
 test("an event dated in the future does not push the latest one out of its topic", async (bus, prune) => {
-  for (const value of ["old", "new"]) await bus.publish("valve", value);
+  // A publisher's clock may be slightly ahead of prune's, so an event of this instant could count as future, too.
+  await bus.publish("valve", "old", { time: "2020-01-01T00:00:00Z" });
+  await bus.publish("valve", "new", { time: "2020-01-02T00:00:00Z" });
   await bus.publish("valve", "ahead", { time: "2200-01-01T00:00:00Z" });
   for (const limits of [{ keep: 1 }, { keepPerTopic: 1 }]) {
     assert.equal((await prune({ ...limits, dryRun: true })).events, 1);
