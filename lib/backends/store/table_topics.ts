@@ -45,13 +45,13 @@ export function* findLatest(
   const stored = findStoredTopics(table, filters, scope);
   // The names are usually fewer, but retention may have emptied most of their topics.
   const topics = yield* matchesAll(filters) ? stored : race(findTopicIds(table.database, filters), stored);
-  const rows = yield* findLatestOf(table, topics, upTo, scope);
+  const rows = yield* findLatestInTopics(table, topics, upTo, scope);
   if (scope === "all" || table.findUnreadableRetained === undefined) return rows;
   return [...rows, ...yield* table.findUnreadableRetained(rows, upTo)];
 }
 
 /** Like {@linkcode findLatest}, for the ids of some topics. */
-export function* findLatestOf(
+export function* findLatestInTopics(
   table: EventTable,
   topics: ReadonlySet<number>,
   upTo: number,
