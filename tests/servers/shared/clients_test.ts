@@ -19,11 +19,11 @@ import { PacketClient } from "../mqtt/packet_client.ts";
 const LARGE = "x".repeat(512 * 1024);
 
 /** Serves one bus over all interfaces. */
-async function serveAll(store: "mem:" | "dir:" | "sqlite:") {
+async function serveAll(store: "mem:" | "dir:" | "sqlite:", maxQueueBytes?: number) {
   const stack = new AsyncDisposableStack();
   const { path } = stack.use(temporaryDirectory());
   const bus = stack.use(await openBus(store === "mem:" ? store : `${store}${path}/bus`));
-  const hub = stack.use(await serveHub(bus, { port: 0, transport: "ws" })).url;
+  const hub = stack.use(await serveHub(bus, { port: 0, transport: "ws", maxQueueBytes })).url;
   const list = async (): Promise<ConnectionStatus[]> => await (await fetch(`${hub}/connections`)).json();
   const find = async (filter: string) => (await list()).find(({ filters }) => filters.includes(filter));
   return {
@@ -159,7 +159,8 @@ for (const store of ["mem:", "dir:", "sqlite:"] as const) {
 }
 
 Deno.test("a client keeps its filter and its lag after its events have overflowed all buffers", async () => {
-  await using servers = await serveAll("sqlite:");
+  // The hub would close a slow consumer, and it reports no more lag than the age of the next connection.
+  await using servers = await serveAll("sqlite:", 50 * LARGE.length);
   await using remote = await openBus(servers.websocket);
   await using paused = remote.subscribe("frame");
   await paused.ready;
