@@ -7,6 +7,9 @@ import { testOnLocalStores as test } from "./local_store.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 
+/** A directory orders an event from the future by its file's time, which may lie before an event of this instant. */
+const PAST = { time: "2020-01-01T00:00:00Z" };
+
 async function read(bus: RawBus, from: RawSubscribeOptions["from"]): Promise<string> {
   return (await Array.fromAsync(bus.subscribe(">", { from, until: "now" }), (event) => event.text().trim())).join(" ");
 }
@@ -46,7 +49,7 @@ for (const aheadMs of [MAX_SKEW_MS / 2, 3_600_000]) {
   test(
     `the latest event stays while an older one does, although it is dated ${aheadMs} ms ahead`,
     async (bus, prune) => {
-      await bus.publish("valve", "open");
+      await bus.publish("valve", "open", PAST);
       const time = new Date(Date.now() + aheadMs).toISOString();
       await bus.publish("valve", "closed", { time });
       for (const topic of "abc") await bus.publish(topic, "", { time });
@@ -69,9 +72,8 @@ test("the latest event stays while one that was dated in the future does", async
 });
 
 test("an event dated in the future does not push the latest one out of its topic", async (bus, prune) => {
-  // A publisher's clock may be slightly ahead of prune's, so an event of this instant could count as future, too.
-  await bus.publish("valve", "old", { time: "2020-01-01T00:00:00Z" });
-  await bus.publish("valve", "new", { time: "2020-01-02T00:00:00Z" });
+  await bus.publish("valve", "old", { time: "2019-01-01T00:00:00Z" });
+  await bus.publish("valve", "new", PAST);
   await bus.publish("valve", "ahead", { time: "2200-01-01T00:00:00Z" });
   for (const limits of [{ keep: 1 }, { keepPerTopic: 1 }]) {
     assert.equal((await prune({ ...limits, dryRun: true })).events, 1);
