@@ -2,6 +2,7 @@
  * Ends what lib keeps on purpose beyond a bus or a server, so that Deno's checks for leaks report only the rest.
  * `deno task test` preloads this module, and `temporary.ts` imports it for a plain `deno test`.
  */
+import { hasWaitingTasks, queueMacrotask, yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
 import { hasWaitingTurns } from "../../lib/platform/async/fair_share.ts";
 
 const { setTimeout } = globalThis;
@@ -16,5 +17,9 @@ Deno.test.afterEach(async () => {
   closeRemovedDescriptors();
   // The scheduler belongs to the process. It has a timer after a long burst, and for each account that sits out.
   let waits = 0;
-  do await new Promise((resolve) => setTimeout(resolve, 2)); while (hasWaitingTurns() && ++waits < MAX_WAITS);
+  do {
+    await new Promise((resolve) => setTimeout(resolve, 2));
+    // These wait for the end of a pause in either of its queues.
+    await Promise.all([yieldToEventLoop(), new Promise<void>(queueMacrotask)]);
+  } while ((hasWaitingTurns() || hasWaitingTasks()) && ++waits < MAX_WAITS);
 });

@@ -59,7 +59,8 @@ test("a backup syncs the copy before it has its name, and then the name", async 
   await bus.publish("a", "1");
   const copy = `${path}.copy`;
   const { setTimeout } = realTime;
-  using _noSyncWhileCopying = replaceMethod(realTime, "setTimeout", (callback) => setTimeout(callback, 3_600_000));
+  // The scheduler's own timer has no delay, and must still fire.
+  using _noSyncWhileCopying = replaceMethod(realTime, "setTimeout", (run, ms) => setTimeout(run, ms ? 3_600_000 : 0));
   const syncs: { ino: number | null; hasName: boolean }[] = [];
   using _sync = replaceMethod(Deno.FsFile.prototype, "sync", async function (this: Deno.FsFile) {
     await setImmediate();
