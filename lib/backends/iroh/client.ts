@@ -148,11 +148,10 @@ async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<D
     const connection = await (await shared.endpoint).connect(target, [...ALPN_PROTOCOL]);
     const stream = new IrohStream(connection, await connection.openBi());
     const exitListener = onExit(() => closeBeforeExit(stream));
-    const cleanUp = () => {
+    stream.closed.then(() => {
       exitListener[Symbol.dispose]();
       release();
-    };
-    connection.closed().then(cleanUp, cleanUp);
+    });
     signal?.removeEventListener("abort", release);
     await stream.write(new TextEncoder().encode(address.secret));
     return stream;

@@ -90,6 +90,8 @@ const MAX_CHUNK_BYTES = 64 * 1024;
 export class IrohStream implements DuplexStream {
   /** How long the peer may send nothing, in milliseconds. The library reports a killed peer only after 35 s. */
   readonly idleMs = 10_000;
+  /** Resolves once the connection has closed. To close the endpoint earlier would replace the peer's reason. */
+  readonly closed: Promise<void>;
   readonly #connection: Connection;
   readonly #send: BidirectionalStream["send"];
   readonly #receive: BidirectionalStream["recv"];
@@ -101,7 +103,9 @@ export class IrohStream implements DuplexStream {
     this.#connection = connection;
     this.#send = stream.send;
     this.#receive = stream.recv;
-    connection.closed().then((reason) => this.#closeReason = reason, () => {});
+    this.closed = connection.closed().then((reason) => {
+      this.#closeReason = reason;
+    }, () => {});
   }
 
   /** Reads some bytes. Returns how many, or `null` at the end. */

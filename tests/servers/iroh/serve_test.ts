@@ -9,10 +9,13 @@ Deno.test("a hub refuses a client that knows its public key and not the secret o
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0 });
   await using iroh = await serveIroh(hub, { hostname: "127.0.0.1" });
-  await assert.rejects(async () => {
-    await using client = await openRawBus(iroh.address.replace(/\/\/\w+/, `//${"0".repeat(32)}`));
-    await client.publish("color", "red");
-  }, /the secret in the address is wrong/);
+  // The client's clean-up must not overtake its reading of the reason. One attempt would rarely show that.
+  for (let attempt = 0; attempt < 100; attempt++) {
+    await assert.rejects(async () => {
+      await using client = await openRawBus(iroh.address.replace(/\/\/\w+/, `//${"0".repeat(32)}`));
+      await client.publish("color", "red");
+    }, /the secret in the address is wrong/);
+  }
 });
 
 Deno.test("only the owner of a key file may read it", async () => {
