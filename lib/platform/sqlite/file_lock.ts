@@ -56,7 +56,6 @@ export class FileLock implements Disposable {
       this.#sql.exec(LOCK_STATEMENTS[mode]);
       return true;
     } catch (error) {
-      this.#sql.tryExec("ROLLBACK");
       if (isLocked(error)) return false;
       throw error;
     }
