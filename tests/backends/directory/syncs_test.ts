@@ -56,6 +56,10 @@ for (const [verb, lookUp] of Object.entries(LOOKUPS)) {
     const { path } = directory;
     make(path, [nameAt(1)]);
     await using bus = new DirectoryBus(path);
+    {
+      using _ = failSyncs(path, "events");
+      await assert.rejects(lookUp(bus, nameAt(1)), { name: "BusError" }, "without an index");
+    }
     await bus.summary();
     make(path, [nameAt(2)]);
     for (const [failingPath, code] of [["..", "EIO"], [".", "EIO"], ["events", "EIO"], ["events", "EMFILE"]]) {
@@ -73,11 +77,15 @@ for (
   const verb = isSynced ? "syncs" : "does not sync";
   Deno.test(`a worker ${verb} the end of a job with sync: ${sync}, when its bus has ${busSync}`, async () => {
     using directory = temporaryDirectory();
-    make(directory.path, [nameAt(1)]);
+    make(directory.path, [nameAt(1), nameAt(2)]);
     await using bus = new DirectoryBus(directory.path, { sync: busSync });
     await using jobs = bus.work("g", "n", { from: "start", sync });
-    const job = await takeJob(jobs);
-    const steps = await recordSteps(directory.path, () => job.ack());
-    assert.equal(steps.includes("commit and sync work/groups.db"), isSynced);
+    const [job, leased] = [await takeJob(jobs), await takeJob(jobs)];
+    await leased.perform({ type: "lease", secret: "secret", leaseMs: 3_600_000 });
+    const settle = () => bus.groups.settle("g", { id: leased.id, topic: "n", secret: "secret" }, { type: "done" });
+    for (const endJob of [() => job.ack(), settle]) {
+      const steps = await recordSteps(directory.path, endJob);
+      assert.equal(steps.includes("commit and sync work/groups.db"), isSynced);
+    }
   });
 }

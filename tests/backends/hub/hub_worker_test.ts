@@ -42,3 +42,18 @@ Deno.test("a worker whose network is cut aborts its job while the hub still keep
   const again = await takeJob(jobs);
   assert.deepEqual([again.id, again.attempt], [job.id, 2]);
 });
+
+Deno.test("a worker reports an unknown outcome when its connection closes before the hub confirms", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using network = new Switchboard(Number(new URL(hub.url).port));
+  await using client = new HubBus(`ws://127.0.0.1:${network.port}`);
+  await using jobs = client.work("g", ">");
+  await jobs.ready;
+  await bus.publish("a", "x");
+  const job = await takeJob(jobs);
+  network.cut();
+  const acknowledged = job.ack();
+  network.disconnect();
+  await assert.rejects(acknowledged, { code: "unknown-outcome" });
+});

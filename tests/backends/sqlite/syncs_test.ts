@@ -1,7 +1,7 @@
 /** The commits and the files that a SQLite bus syncs. `durability_test.ts` has the events of publishers. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { openRawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseConnection } from "../../../lib/backends/sqlite/connection.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
@@ -9,7 +9,7 @@ import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { exists } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
-import { WatchedDisk } from "../store/watched_disk.ts";
+import { SYNCHRONOUS_FULL, WatchedDisk } from "../store/watched_disk.ts";
 import { readTexts, runSql, temporaryDatabase, testOnDatabase as test } from "./database.ts";
 
 /** Returns whether each commit of an action was synced. */
@@ -57,6 +57,12 @@ for (const sync of [undefined, false]) {
   });
 }
 
+test("a bus that is opened by its address syncs each event", async (_, path) => {
+  await using bus = await openRawBus(`sqlite:${path}`);
+  await bus.publish("a", "first");
+  assert.deepEqual(await recordCommits(() => bus.publish("a", "second")), ["synced"]);
+});
+
 test("the first event of a handle is synced, also when it shares its commit with a job", async (bus, path) => {
   await bus.publish("a", "");
   await using other = new SqliteBus(path, { sync: false });
@@ -77,6 +83,17 @@ test("a change of jobs that changes nothing does not write", async (bus, path) =
   await bus.work("g").return();
   await using connection = await DatabaseConnection.open(path, "bus");
   assert.deepEqual(await recordCommits(() => connection.changeJobs(() => {}, true)), []);
+});
+
+test("a bus syncs the tables of a new database", async (bus) => {
+  const { exec } = Sqlite.prototype;
+  let synchronous: number | undefined;
+  using _exec = replaceMethod(Sqlite.prototype, "exec", function (this: Sqlite, script) {
+    exec.call(this, script);
+    if (script.includes("CREATE TABLE")) synchronous = this.readPragma("synchronous");
+  });
+  await bus.identity();
+  assert.equal(synchronous, SYNCHRONOUS_FULL);
 });
 
 test("a bus syncs the name of a new database before it answers", async (bus, path) => {

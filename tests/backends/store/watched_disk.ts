@@ -10,7 +10,7 @@ import { replaceMethod } from "../../support/replace.ts";
 import { exists } from "../../support/temporary.ts";
 
 /** The value of `PRAGMA synchronous` from which SQLite syncs each commit that writes. */
-const SYNCHRONOUS_FULL = 2;
+export const SYNCHRONOUS_FULL = 2;
 
 /** Bytes at the start of the shared memory that change with each commit which writes. */
 const WAL_INDEX_HEADER_BYTES = 48;

@@ -115,6 +115,14 @@ Deno.test(needsLinux("/dev/full", "ollie sub reports that its output is full"), 
   assert.deepEqual([code, stderr], [1, "ollie sub: cannot write to standard output: no space left on device\n"]);
 });
 
+Deno.test(needsLinux("/dev/full", "a cursor stays before an event that ollie sub could not print"), async () => {
+  using directory = temporaryDirectory();
+  await createBus(directory.path, COLORS);
+  const sub = 'ollie sub --cursor "$BUS/cursor" "$BUS"';
+  const { stdout } = await shell(`${sub} > /dev/full; ${sub}`, { env: { BUS: directory.path } });
+  assert.equal(stdout, "red\n");
+});
+
 Deno.test("ollie sub reports an unreadable event, prints the next one, and exits with status 1", async () => {
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS.slice(0, 1));

@@ -40,6 +40,10 @@ test("ollie pub syncs an event in a directory", async (path) => {
   assert.deepEqual(await runWithSpy("pub", path, "n"), ["synced event"]);
 });
 
+test("ollie pub syncs an event in a SQLite bus", async (path) => {
+  assert.deepEqual(await runWithSpy("pub", `sqlite:${path}/bus.db`, "n"), ["synced commit"]);
+});
+
 // The first commit of a process is always synced, so only a later one shows the option.
 test("ollie pub --lines syncs each event in a SQLite bus", async (path) => {
   {

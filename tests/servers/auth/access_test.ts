@@ -253,3 +253,11 @@ Deno.test("a page of an allowed origin can read answers and errors, and needs a 
   }
   assert.deepEqual([strange.status, own.status], [403, 200]);
 });
+
+Deno.test("a full Access may schedule an event on each topic", () => {
+  assert(Access.full().maySchedule("color"));
+});
+
+Deno.test("an Access that expires at Infinity has no end", () => {
+  assert.equal(new Access({ expires: Infinity }).expires, undefined);
+});

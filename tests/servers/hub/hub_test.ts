@@ -1,6 +1,6 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
-import { AbstractBus, MemoryBus, type RawEvent, type RawSubscription } from "../../../lib/backends/mod.ts";
+import { AbstractBus, MemoryBus, type RawEvent, type RawSubscription, SqliteBus } from "../../../lib/backends/mod.ts";
 import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -8,7 +8,11 @@ import { BusError } from "../../../mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
+import { awaitReady } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { HeldSocket, memoryHub } from "./held_socket.ts";
+import { openHub } from "./local_client.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
 
 Deno.test("the hub accepts a MessagePort as a socket", async () => {
@@ -426,4 +430,19 @@ Deno.test("a connection that `onSubscribe` removes leaves no filter behind", asy
   socket.say({ type: "__subscribe", payload: { topic: ["a", "b", "c"] } });
   assert.deepEqual([subscribed, wanted], [["a"], []]);
   await hub.close();
+});
+
+Deno.test("the hub tells retention how far it has read, so that later events stay", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  let getPosition: (() => string | undefined) | undefined;
+  using _ = replaceMethod(bus.upkeep, "addServer", (ofServer) => {
+    getPosition = ofServer;
+    return new DisposableStack();
+  });
+  await using _hub = await openHub(bus);
+  await using live = await awaitReady(bus.subscribe("a", { resumable: true }));
+  await bus.publish("a", "");
+  await live.next();
+  await until("the position after the event", () => getPosition?.() === live.position);
 });

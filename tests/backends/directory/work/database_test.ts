@@ -1,5 +1,6 @@
 /** The database in `work/`, while other processes create, remove or stop it. */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { SharedDatabase } from "../../../../lib/backends/directory/work/database.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { FENCE_FILE, formatFence } from "../../../../lib/backends/store/move/fence.ts";
@@ -21,6 +22,10 @@ async function listSchedules(path: string): Promise<string[]> {
 Deno.test("a bus syncs the name of a new database before its first commit", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
+  // The other files in work/ stay, so that no other sync covers the name.
+  await schedule(bus, "a");
+  await bus.close();
+  for (const file of globSync(`${directory.path}/work/groups.db{,-wal,-shm}`)) Deno.removeSync(file);
   const steps = await recordSteps(directory.path, () => schedule(bus, "a"));
   assertOrder(steps, "rename to work/groups.db", "sync work", "commit and sync work/groups.db");
 });

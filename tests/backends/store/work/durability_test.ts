@@ -8,13 +8,10 @@ import { within } from "../../../support/deadline.ts";
 import { awaitReady, storedTexts, take, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { skipTime } from "../../../support/turns.ts";
-import { createSqliteError } from "../watched_disk.ts";
+import { createSqliteError, SYNCHRONOUS_FULL } from "../watched_disk.ts";
 import { beforeEachCommit } from "./commits.ts";
 
 const HOUR_MS = 3_600_000;
-
-/** The value of `PRAGMA synchronous` from which SQLite syncs each commit. */
-const SYNCHRONOUS_FULL = 2;
 
 /** Opens a new bus with three events. It syncs nothing by default. */
 async function openBus(directory: string): Promise<SqliteBus> {
