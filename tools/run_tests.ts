@@ -23,7 +23,8 @@ const SLOW_FOLDERS = project.test.include.filter((path) => path.startsWith("!"))
 const BATCH_NAME = /^tests\/(backends\/directory|servers\/hub|[^/]+)/;
 
 /** A file that changes a clock cannot join a batch, since modules of lib remember the latest time. */
-const CHANGES_CLOCK = /\b(Date|performance|realTime)\.(now|dateNow) = |\b(secondsLater|steppedClock|skipTime)\(/;
+const CHANGES_CLOCK =
+  /\b(Date|performance|realTime)(\.(now|dateNow) = |, "now")|\b(secondsLater|steppedClock|skipTime)\(/;
 
 const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
 

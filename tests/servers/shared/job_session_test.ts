@@ -1,17 +1,15 @@
 /** The jobs that a session gives its client, and what it reports of their answers. */
 import assert from "node:assert/strict";
 import { MemoryBus, type RawBus, type RawWorkOptions } from "../../../lib/backends/mod.ts";
-import { Visitor } from "../../../lib/servers/auth/visitor.ts";
 import { Access, ClientLimiter } from "../../../lib/servers/hub/mod.ts";
-import { ClientRecord, getTraffic } from "../../../lib/servers/shared/clients.ts";
 import { JobSession } from "../../../lib/servers/shared/job_session.ts";
+import { createVisitor } from "../auth/visitors.ts";
 import { HeldAnswersBus } from "./held_answers.ts";
 import { ANN, HIDING_FILTERS, publishHiddenAndVisible } from "./hidden_events.ts";
 
 /** Joins the group `g` as Ann, until the end of the block. */
 function join(bus: RawBus, filters: readonly string[], options: RawWorkOptions = {}) {
-  const record = new ClientRecord(getTraffic(bus, "websocket"));
-  const visitor = new Visitor({ bus, limiter: new ClientLimiter(), record, access: new Access(ANN) });
+  const visitor = createVisitor(bus, new Access(ANN));
   const session = new JobSession(bus, { group: "g", filters, options }, { name: "laptop", visitor });
   return Object.assign(session, { [Symbol.asyncDispose]: () => session.close() });
 }

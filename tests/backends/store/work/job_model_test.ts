@@ -9,6 +9,7 @@ import { JOB_STATES, type JobState } from "../../../../lib/core/work/work.ts";
 import { formatEpochMs } from "../../../../lib/platform/time/clock.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const SEED = 5;
@@ -233,9 +234,9 @@ Deno.test("each job has the state, the times and the attempts that its own histo
   );
   for (const { jobs } of workers) await jobs.ready;
   const model = new Model(bus, workers);
-  const { now } = Date;
-  using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
-  Date.now = () => model.now;
+  using _date = replaceMethod(Date, "now", () => model.now);
+  // The time of an event takes its last digits from this clock. They decide in which step it expires.
+  using _digits = replaceMethod(performance, "now", () => model.now);
   const steps = ["take", "take", "take", "take", "answer", "renew", "renew", "operate", "operate", "operate"] as const;
   for (let step = 0; step < STEPS; step++) {
     if (step % 25 === 0) await model.publish();
