@@ -166,6 +166,18 @@ Deno.test("a claim that reaches a bound is repeated at once", async () => {
   }
 });
 
+Deno.test("a search that reaches its bound is continued at once", async () => {
+  await using bus = new MemoryBus();
+  using _polls = stopPolls();
+  await using jobs = await awaitReady(bus.work("g", ">", { order: "topic" }));
+  await publishMany(bus, 300, (id) => `bulk:${id}`);
+  // The search passes the events of a busy lane, a page in each step.
+  await publishMany(bus, 10_000, () => "busy", { priority: 3 });
+  await bus.publish("urgent", "", { priority: 1 });
+  await takeJob(jobs);
+  assert.equal((await takeJob(jobs)).topic, "urgent");
+});
+
 Deno.test("a released job goes to an idle worker without a poll", async () => {
   await using bus = new MemoryBus();
   using _polls = stopPolls();
