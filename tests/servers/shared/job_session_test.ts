@@ -1,7 +1,7 @@
 /** The jobs that a session gives its client, and what it reports of their answers. */
 import assert from "node:assert/strict";
 import { MemoryBus, type RawBus, type RawWorkOptions } from "../../../lib/backends/mod.ts";
-import { Access, ClientLimiter } from "../../../lib/servers/hub/mod.ts";
+import { Access } from "../../../lib/servers/hub/mod.ts";
 import { JobSession } from "../../../lib/servers/shared/job_session.ts";
 import { createVisitor } from "../auth/visitors.ts";
 import { HeldAnswersBus } from "./held_answers.ts";
