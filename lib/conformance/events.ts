@@ -57,11 +57,11 @@ export function testEvents(backend: Backend): void {
     assert.deepEqual(await takeTexts(overlapping, 2), ["x", "hi"]);
   });
 
-  testOn(backend, "a last name:* takes an id with dots, and any other * takes one segment", async (bus) => {
-    const topics = ["m.to:ann@example.com", "m.to:.rc", "m.cc:ann.lee", "m.to:a:b.c:d", "m.to:bob"];
+  testOn(backend, "a last * or name:* takes an id with dots, and any other * takes one segment", async (bus) => {
+    const topics = ["m.to:ann@example.com", "m.to:.rc", "m.cc:ann.lee", "m.to:a:b.c:d", "m.to:bob", "m.a.b"];
     const cases = [
-      { filters: ["m.to:*", "m.to:bob"], wanted: topics.toSpliced(2, 1) },
-      { filters: ["m.*"], wanted: ["m.to:bob"] },
+      { filters: ["m.to:*", "m.to:bob"], wanted: topics.filter((topic) => topic.startsWith("m.to:")) },
+      { filters: ["m.*"], wanted: topics.slice(0, -1) },
       { filters: ["m.to:*.com", "m.*.lee"], wanted: ["m.to:ann@example.com", "m.cc:ann.lee"] },
       { filters: ["m.to:ann@example.com"], wanted: ["m.to:ann@example.com"] },
     ];

@@ -7,7 +7,7 @@
  * | `session.a7.state` | `session.a7.state`          |
  * | `order.placed:42`  | `order.placed:.:.42`        |
  * | `order.placed:*`   | `order.placed:.:.>`         |
- * | `order.*`          | `order.*` and `order.*.:.*` |
+ * | `order.*`          | `order.*` and `order.*.:.>` |
  *
  * The name keeps its colon, so that `order.placed.>` selects no `order.placed:42`. The token `:` shows that the three
  * are one segment. It also keeps the subjects of a filter such as `a.*.b.>` from overlapping, which servers refuse.
@@ -43,6 +43,8 @@ const INEXACT_FILTERS = [
   /\*\.[*>]|\*\.:$/,
   // A subject selects ids only after the first colon.
   /[*:].*:\*/s,
+  // After the first colon, the subject of a last `*` selects any further segments, and not only those of an id.
+  /[*:].*\.\*$/s,
   // The subjects of `a:*.b` include that of `a:.b`.
   /:\*\./,
   // The subject may have a colon here, or the escape.
@@ -146,6 +148,11 @@ export function filterToSubjects(prefix: string, filter: string): string[] {
   const wildcards = segments.map((segment, at) => toWildcard(segment, at === segments.length - 1));
   const tokens = segments.map((segment, at) => wildcards[at] ?? escapeSubject(segment));
   const colon = segments.findIndex((segment) => segment.includes(":"));
+  // No token shows a later colon, so a last `*` that follows the first one must accept any number of tokens.
+  const splitSegment = (at: number, name: string, id: string) => {
+    const split = tokens.toSpliced(at, 1, name, ":", id);
+    return segments.at(-1) === "*" ? split.with(-1, ">") : split;
+  };
   const variants: string[][] = [];
   if (colon < 0) {
     variants.push(tokens.map((token) => token.includes(ESCAPED_COLON) ? "*" : token));
@@ -154,10 +161,10 @@ export function filterToSubjects(prefix: string, filter: string): string[] {
   } else {
     const [, name = "", id = ""] = /^([^:]*):(.*)/s.exec(segments[colon]) ?? [];
     const [nameToken, idToken] = [name, id].map((part) => escapeSubject(escapePart(part)));
-    variants.push(tokens.toSpliced(colon, 1, `${nameToken}:`, ":", wildcards[colon] ?? idToken));
+    variants.push(splitSegment(colon, `${nameToken}:`, wildcards[colon] ?? idToken));
   }
   for (const [at, segment] of segments.slice(0, colon < 0 ? undefined : colon).entries()) {
-    if (segment === "*") variants.push(tokens.toSpliced(at, 1, "*", ":", "*"));
+    if (segment === "*") variants.push(splitSegment(at, "*", "*"));
   }
   const subjects = variants.map((variant) => `${prefix}.${variant.join(".")}`);
   if (subjects.some((subject) => utf8.encode(subject).length > MAX_SUBJECT_BYTES)) return [`${prefix}.>`];

@@ -5,6 +5,7 @@
  * | filter | matches |
  * | --- | --- |
  * | `*` as a segment | exactly one segment |
+ * | `*` as the last segment | one segment, with all of its id, also if that has dots |
  * | `>` as the last segment | one or more segments |
  * | `name:*` as the last segment | `name:` followed by any non-empty id, also one with dots |
  * | `name:*` elsewhere | one segment that begins with `name:`, and is longer |
@@ -155,6 +156,15 @@ function matchPatterns(patterns: readonly string[], segments: readonly string[],
 }
 
 /**
+ * Whether the last of some patterns takes the whole id that its segment begins, dots included.
+ *
+ * @param depth the result of {@linkcode matchPatterns} for the patterns
+ */
+function takesWholeId(patterns: readonly string[], segments: readonly string[], depth: number): boolean {
+  return patterns[patterns.length - 1] === "*" && segments[depth - 1].includes(":");
+}
+
+/**
  * Compiles a filter into a test for topics.
  *
  * @param filter a filter such as `message.sent:*` or `session.>`
@@ -176,7 +186,8 @@ export function compileFilter(filter: string): (topic: string) => boolean {
   if (patterns[0] === REST) return () => true;
   return (topic) => {
     const segments = topic.split(".");
-    return matchPatterns(patterns, segments) === segments.length;
+    const depth = matchPatterns(patterns, segments);
+    return depth !== undefined && (depth === segments.length || takesWholeId(patterns, segments, depth));
   };
 }
 
@@ -225,7 +236,7 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  *
  * assert(filterCovers("session.>", "session.*.state"));
  * assert(!filterCovers("session.*", "session.>"));
- * assert(!filterCovers("mail.*", "mail.to:*")); // An id may have dots.
+ * assert(filterCovers("mail.*", "mail.to:*"));
  * ```
  */
 export function filterCovers(wide: string, narrow: string): boolean {
@@ -235,7 +246,10 @@ export function filterCovers(wide: string, narrow: string): boolean {
   // Test the wildcards of `narrow` as if they were names: a pattern that matches one matches each segment that it does.
   // Of a filter with hundreds of segments, only the first ones matter.
   const segments = narrow.split(".", patterns.length + 1);
-  if (narrow === "*" || matchPatterns(patterns, segments) !== segments.length) return false;
+  const depth = matchPatterns(patterns, segments);
+  if (narrow === "*" || depth === undefined) return false;
+  if (takesWholeId(patterns, segments, depth)) return true;
+  if (depth < segments.length) return false;
   // Here both have as many segments, unless `wide` takes the rest of a topic.
   return patterns[patterns.length - 1].endsWith(REST) || !parseFilter(narrow)[patterns.length - 1].endsWith(REST);
 }
@@ -396,11 +410,11 @@ function collectMatches<Value>(node: TrieNode<Value>, start: number, search: Sea
   const { segments, idPatternsByDepth, matches } = search;
   const depth = matchPatterns(node.patterns, segments, start);
   if (depth === undefined) return;
-  if (depth === segments.length) {
-    if (node.values === undefined) return;
+  const isAtEnd = depth === segments.length;
+  if (node.values !== undefined && (isAtEnd || takesWholeId(node.patterns, segments, depth))) {
     for (const value of node.values) matches.add(value);
-    return;
   }
+  if (isAtEnd) return;
   const { literals, any, rest, ids } = node;
   const literal = literals?.get(segments[depth]);
   if (literal !== undefined) collectMatches(literal, depth, search);

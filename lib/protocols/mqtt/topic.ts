@@ -111,11 +111,20 @@ export function toBusFilters(text: string): BusFilters {
 
 /**
  * Returns the test for MQTT's narrower wildcards. None matches a `$` at the start of a topic. And `+` matches one
- * level, whereas the filter `*` of a bus matches all topics.
+ * level, whereas a last `*` also takes an id with dots, and `*` alone matches all topics.
  */
 function createMatcher(filter: string): BusFilters["matches"] {
-  if (filter === "+") return (topic) => !topic.startsWith("$") && !topic.includes(".");
-  return (topic) => !topic.startsWith("$") || filter.startsWith("$");
+  const allowsDollar = (topic: string) => !topic.startsWith("$") || filter.startsWith("$");
+  if (!filter.endsWith("+")) return allowsDollar;
+  const levelCount = filter.split("/").length;
+  return (topic) => allowsDollar(topic) && countSegments(topic) === levelCount;
+}
+
+/** Counts the segments of a topic. This runs for each delivery, so it allocates nothing. */
+function countSegments(topic: string): number {
+  let count = 1;
+  for (let dot = topic.indexOf("."); dot >= 0; dot = topic.indexOf(".", dot + 1)) count++;
+  return count;
 }
 
 /** Refuses a topic name or a topic filter that is much too long, with one of {@linkcode Reason}. */

@@ -48,7 +48,7 @@ function listMatchingFilters(topic: string): string[] {
   const complete: string[] = [];
   for (const segment of topic.split(".")) {
     const ids = Array.from(segment.matchAll(/:/g), ({ index }) => `${segment.slice(0, index)}:*`);
-    complete.push(...heads.flatMap((head) => [">", ...ids].map((last) => head + last)));
+    complete.push(...heads.flatMap((head) => [">", "*", ...ids].map((last) => head + last)));
     heads = heads.flatMap((head) => [segment, "*", ...ids].map((next) => `${head}${next}.`));
   }
   return [...complete, ...heads.map((head) => head.slice(0, -1))].filter((filter) => compileFilter(filter)(topic));
@@ -135,7 +135,7 @@ Deno.test("common filters have exact subjects", () => {
       ["chat:*", "p.chat:.:.>"],
       ["chat.>", "p.chat.>"],
       ["order.placed:*", "p.order.placed:.:.>"],
-      ["order.*", "p.order.*", "p.order.*.:.*"],
+      ["order.*", "p.order.*", "p.order.*.:.>"],
       ["a.*.b.>", "p.a.*.b.>", "p.a.*.:.*.b.>"],
       ["a.*.b.*.c", "p.a.*.b.*.c", "p.a.*.:.*.b.*.c", "p.a.*.b.*.:.*.c"],
     ]
@@ -153,13 +153,13 @@ Deno.test("filters become few subjects, which neither overlap nor are too long",
       [["*", "color"], ["p.>"]],
       [["a:*.b"], ["p.a:.:.*.b"]],
       [["a.*.>"], ["p.a.*.>"]],
-      [["a.*.*"], ["p.a.*.*", "p.a.*.*.*.*"]],
-      [["a.*", "a.b", "c"], ["p.a.*", "p.a.*.:.*", "p.c"]],
-      [["x.a.*", "x.*.b"], ["p.x.*.*", "p.x.*.*.*.*"]],
+      [["a.*.*"], ["p.a.*.*", "p.a.*.*.*.>"]],
+      [["a.*", "a.b", "c"], ["p.a.*", "p.a.*.:.>", "p.c"]],
+      [["x.a.*", "x.*.b"], ["p.x.*.*", "p.x.*.*.*.>"]],
       [["a.>", "a.*.c", "b.>"], ["p.a.>", "p.b.>"]],
       [["a\r\nPUB x 1", "b c"], ["p.a%0D%0APUB%20x%201", "p.b%20c"]],
       [["\u2003".repeat(900)], ["p.>"]],
-      [repeat(16, (at) => `n${at}.*`), repeat(16, (at) => `p.n${at}.*`).flatMap((one) => [one, `${one}.:.*`])],
+      [repeat(16, (at) => `n${at}.*`), repeat(16, (at) => `p.n${at}.*`).flatMap((one) => [one, `${one}.:.>`])],
       [repeat(17, (at) => `a.n${at}:*`), ["p.a.>"]],
       [repeat(17, (at) => `n${at}`), ["p.>"]],
       [[], []],

@@ -181,16 +181,11 @@ Deno.test("ollie sub accepts each wildcard, and a + or # within a segment", asyn
 });
 
 for (const command of ["sub --all -e 'order.*' ./bus", "work -g g -e 'order.*' --drain ./bus -- sh -c 'cat; echo'"]) {
-  Deno.test(`ollie ${command} warns once of the ids that it skips`, async () => {
+  Deno.test(`ollie ${command} gets the events whose ids have dots`, async () => {
     using directory = temporaryDirectory();
     const topics = ["order.placed:7", "order.placed:8", "order.placed:ann@example.com"];
     await createBus(`${directory.path}/bus`, topics.map((topic) => [topic, "book"]));
     const { code, stdout, stderr } = await shell(`ollie ${command}`, { cwd: directory.path });
-    assert.deepEqual([code, stdout], [0, "book\nbook\n"], stderr);
-    assert.equal(
-      stderr.match(/skips each id with a dot.*; use "order\.>" or "order\.placed:\*"$/gm)?.length,
-      1,
-      stderr,
-    );
+    assert.deepEqual([code, stdout], [0, "book\n".repeat(3)], stderr);
   });
 }

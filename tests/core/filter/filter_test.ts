@@ -16,7 +16,9 @@ const TABLE: [filter: string, matches: string[], others: string[]][] = [
   ["*", ["color", "a.b", "a.b.c", "two words", "", "a..b"], []],
   [">", ["color", "a.b", "a.b.c", "two words", "", "a..b"], []],
   ["a.*", ["a.b", "a.*"], ["a", "a.b.c", "b.a"]],
-  ["*.*", ["a.b"], ["a", "a.b.c"]],
+  ["a.*", ["a.b:7", "a.b:ann@example.com", "a.b:10.0.0.1", "a.b:.rc"], ["a.b.c:7", "a:b.c"]],
+  ["*.*", ["a.b", "a.b:c.d"], ["a", "a.b.c", "a:b.c.d"]],
+  ["shop:7.*", ["shop:7.paid", "shop:7.paid:ann.lee"], ["shop:7.paid.late"]],
   ["a.>", ["a.b", "a.b.c"], ["a", "b.c", "ab.c"]],
   ["*.b.>", ["a.b.c", "x.b.c.d"], ["a.b", "b.c", "a.c.d"]],
   ["session.*.agent.*.state", ["session.1.agent.7.state"], ["session.1.agent.state", "session.1.agent.7.state.x"]],
@@ -88,7 +90,7 @@ Deno.test("a wildcard of MQTT or of a shell is refused with the filter that the 
 function naiveMatch(filter: string, topic: string): boolean {
   if (filter === "*" || filter === ">") return true;
   const pattern = filter.split(".").map((segment, i, all) => {
-    if (segment === "*") return "[^.]*";
+    if (segment === "*") return i === all.length - 1 ? "[^.]*(?::.*)?" : "[^.]*";
     if (segment === ">" && i === all.length - 1) return ".*";
     const literal = (text: string) => text.replace(/[^\w]/gu, "\\$&");
     const id = i === all.length - 1 ? ".+" : "[^.]+";

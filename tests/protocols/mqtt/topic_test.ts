@@ -53,16 +53,16 @@ Deno.test("some topics of the bus cannot be written as a topic name of MQTT", ()
 });
 
 Deno.test("a topic filter of MQTT matches the topics that the standard says", () => {
-  const topics = ["a", "a/b", "a/b/c", "b", "/b", "a/"];
+  const topics = ["a", "a/b", "a/b/c", "b", "/b", "a/", "a/b:1/c"];
   const matched: Readonly<Record<string, readonly string[]>> = {
     "#": topics,
     "$a/#": ["$a", "$a/b"],
     "$share/group/a/+": ["a/b", "a/"],
-    "a/#": ["a", "a/b", "a/b/c", "a/"],
+    "a/#": ["a", "a/b", "a/b/c", "a/", "a/b:1/c"],
     "+": ["a", "b"],
     "+/+": ["a/b", "/b", "a/"],
     "/+": ["/b"],
-    "a/+/c": ["a/b/c"],
+    "a/+/c": ["a/b/c", "a/b:1/c"],
     "+/#": topics,
     "a/b": ["a/b"],
   };

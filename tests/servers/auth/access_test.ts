@@ -201,9 +201,20 @@ Deno.test("a client reads its direct events under its name as a topic writes it"
   assert(!new Access({ name: "Ann%20Lee" }).mayRead("direct:Ann%20Lee"));
 });
 
-Deno.test("a right for one segment does not cover an id, which may have dots", () => {
+Deno.test("a right with a last * covers each id, which may have dots", () => {
   const allows = (right: string) => new Access({ filters: { subscribe: [right] } }).maySubscribe("a.b:*");
-  assert.deepEqual(["a.*", "a.*.>", "a.b:*.>", "a.>", "a.b:*", "*.b:*"].filter(allows), ["a.>", "a.b:*", "*.b:*"]);
+  assert.deepEqual(["a.*", "a.*.>", "a.b:*.>", "a.>", "a.b:*", "*.b:*"].filter(allows), [
+    "a.*",
+    "a.>",
+    "a.b:*",
+    "*.b:*",
+  ]);
+  const access = new Access({ filters: { publish: ["a.*"], subscribe: ["a.*"] } });
+  const topics = ["a.b:ann.lee", "a.b.c"];
+  assert.deepEqual(topics.map((topic) => [access.mayPublish(topic), access.mayRead(topic)]), [[true, true], [
+    false,
+    false,
+  ]]);
 });
 
 Deno.test("a page of an allowed origin can read answers and errors, and needs a preflight to send a token", async () => {

@@ -38,6 +38,8 @@ export interface PurgedRange {
   readonly storedAt: string;
   /** The version of the purges that added this range. */
   readonly version: number;
+  /** Whether a last `*` of the filter took ids with dots. A range of an earlier Ollie lacks this. */
+  readonly takesIds?: true;
 }
 
 /**
@@ -56,8 +58,14 @@ export function parsePurges({ config, state }: StreamInfo): Purges {
   }
   return {
     version: Math.max(0, ...ranges.map(({ version }) => version)),
-    ranges: ranges.filter(({ until }) => until >= state.first_seq),
+    ranges: ranges.filter(({ until }) => until >= state.first_seq).map(migrateRange),
   };
+}
+
+/** Spares the events that a purge has left, since its last `*` stopped at a dot. The range would hide them. */
+function migrateRange(range: PurgedRange): PurgedRange {
+  if (range.takesIds || !range.filter.endsWith(".*")) return range;
+  return { ...range, except: [...range.except, `${range.filter}.>`], takesIds: true };
 }
 
 /** Whether a range may have had events of a subject, which may have wildcards. */
@@ -93,7 +101,7 @@ export function addPurge(info: StreamInfo, added: readonly Omit<PurgedRange, "ve
     );
   const ranges = [
     ...earlier.ranges.filter((range) => !isCovered(range)),
-    ...added.map((range) => ({ ...range, version })),
+    ...added.map((range) => ({ ...range, version, takesIds: true })),
   ];
   if (ranges.length > MAX_RANGES) {
     throw new BusError(

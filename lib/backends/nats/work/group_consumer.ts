@@ -19,7 +19,7 @@ import type { ConnectionListener } from "../server_connection.ts";
 import { listConsumerNames } from "../stream/consumers.ts";
 import { FORMAT_DESCRIPTION } from "../stream/format.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
-import { subjectsOverlap } from "../subject.ts";
+import { coversSubject, filterToSubjects, subjectsOverlap } from "../subject.ts";
 import type { JobRecords } from "./job_records.ts";
 
 /**
@@ -80,6 +80,7 @@ export class GroupConsumer {
   readonly #streamId: string;
   /** The filters, each with the number of the last event that it does not apply to. */
   readonly #starts: readonly { readonly filter: string; readonly after: number; matches(topic: string): boolean }[];
+  readonly #subjects: readonly string[];
   readonly #reloads = new SingleFlight();
 
   private constructor(stream: Stream, group: string, filters: readonly string[], info: ConsumerInfo) {
@@ -93,6 +94,7 @@ export class GroupConsumer {
     this.#starts = (stored ?? filters.map((filter) => [filter, 0] as const))
       .map(([filter, after]) => ({ filter, after, matches: compileFilter(filter) }));
     this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
+    this.#subjects = listConsumerSubjects(info);
   }
 
   /**
@@ -154,13 +156,19 @@ export class GroupConsumer {
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
     const added = selectUncovered(filters ?? [], consumer.filters);
-    if (added.length === 0 && consumer.ackWaitMs >= minAckWaitMs) return consumer;
+    if (added.length === 0 && consumer.ackWaitMs >= minAckWaitMs && !consumer.#lacksSubjects) return consumer;
     const updated = await consumer.update(lock, (current) => ({
       filters: widenFilters({ name: group, filters: current.filters }, filters),
       ackWaitMs: Math.max(current.ackWaitMs, minAckWaitMs),
     }));
     if (added.length > 0) onNotice?.(formatNewFilters(group, added, "the next event"));
     return updated;
+  }
+
+  /** Whether the consumer misses events of its filters. An earlier Ollie's subjects for a last `*` stop at a dot. */
+  get #lacksSubjects(): boolean {
+    const needed = this.filters.flatMap((filter) => filterToSubjects(this.stream.prefix, filter));
+    return !needed.every((narrow) => this.#subjects.some((wide) => coversSubject(wide, narrow)));
   }
 
   /** Whether an event matches a filter that the group had when the event was published. */
@@ -200,7 +208,7 @@ export class GroupConsumer {
             "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
         );
       }
-      const metadata = changesFilters &&
+      const metadata = (changesFilters || (current.#lacksSubjects && stream.hasMinorVersion(10))) &&
         { metadata: current.#formatMetadata(filters, (await stream.fetchState()).last) };
       const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6), ...metadata };
       return new GroupConsumer(

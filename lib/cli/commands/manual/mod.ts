@@ -166,7 +166,7 @@ selects topics, and may have these wildcards:`;
 
 /** The forms of a filter, with the topics that they match. */
 const FILTERS: Choices = {
-  "*": "as a segment, matches exactly one segment",
+  "*": "as a segment, matches exactly one segment. As the last one, it takes that segment's whole ID, dots included",
   ">": "as the last segment, matches one segment or more",
   "name:*": "matches one segment that begins with name:. As the last segment, it also matches an ID that has dots",
   "* or >": "as the whole filter, matches every event",

@@ -8,7 +8,6 @@ import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
-import { createDottedIdCheck } from "../../../core/filter/dotted_ids.ts";
 import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_filters.ts";
 import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
@@ -71,7 +70,6 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   /** The jobs that the main thread has, by name. */
   const pending = new Map<string, { readonly job: RawJob; resolve(result: JobResult): void }>();
   let takenCount = 0;
-  const checkTopic = createDottedIdCheck(filters ?? [], (message) => warn(`${group} filters`, message));
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
     else if (isAnswer(data.action)) pending.get(data.name)?.resolve({ answer: data.action, value: data.value });
@@ -82,7 +80,6 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   async function relayJob(job: RawJob): Promise<JobResult> {
     const name = `${++takenCount}`;
     const { id, time, topic, attempt, headers, signal } = job;
-    checkTopic(topic);
     let key;
     try {
       // A server may have restarted with another bus, so ask each time.

@@ -67,7 +67,7 @@ testOnNats("a NATS stream of format 2 has these subjects, headers and records", 
   // Conditions are commands to the server.
   assert.deepEqual(layout.split("\n").filter((line) => !line.includes("Nats-Expected-")), [
     "EVENTS ollie.>: Ollie format 2",
-    `work-g ollie.order.*,ollie.order.*.:.*: ` +
+    `work-g ollie.order.*,ollie.order.*.:.>: ` +
     `Ollie's work group (Ollie format 2) on ollie for ["order.*"]`,
     "ollie.order.placed:.:.42 1",
     "  Ollie-Format: 2",

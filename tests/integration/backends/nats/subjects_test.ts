@@ -9,14 +9,16 @@ import { testOnNats } from "./test_on_nats.ts";
 
 const STREAM = { stream: "EVENTS" };
 
-const TOPICS = "a a:1 a: a:.b a:> a:1.b a:b:1 a.b a.b:1 a.b:1.c a.b.c a.b.c:1 a.b.c.d.e b.a:1 b:1.a:2 a* 50%".split(
-  " ",
-);
+const TOPICS =
+  "a a:1 a: a:.b a:> a:1.b a:b:1 a.b a.b:1 a.b:1.c a.b.c a.b.c:1 a.b.c.d.e b.a:1 b:1.a:2 b:1.a:2.c b:1.a.c a* 50%"
+    .split(
+      " ",
+    );
 
 /** Subjects of other programs, with their topics. */
 const FOREIGN = { "a.b:2": "a.b%3A2", "a.:.2": "a.%3A.2", "a.b:.2": "a.b%3A.2", "a.b:.:.2": "a.b:2", "60%": "60%" };
 
-const FILTERS = "a:* a.b:* a.> a.* a.*.> a.*.* a.*.c *.a:* a:*.b a:b:* a:> a.b%3A2 a* 60% *.*".split(" ");
+const FILTERS = "a:* a.b:* a.> a.* a.*.> a.*.* a.*.c *.a:* a:*.b a:b:* a:> a.b%3A2 a* 60% *.* b:1.*".split(" ");
 
 /** Publishes an event on each topic, and returns the topics in their order. */
 async function publishAll(bus: NatsBus, server: NatsServer, prefix = "ollie"): Promise<string[]> {
@@ -78,6 +80,47 @@ if (NatsServer.program === "nats-server-current") {
         assert.equal((await streams.info(`bus${at}`)).state.messages, kept.length, filter);
       });
     }
+  });
+
+  testOnNats(
+    "a group whose subjects stop at a dot keeps its place, and gets ids with dots",
+    STREAM,
+    async (bus, server) => {
+      const drain = async (count: number) => {
+        await using jobs = bus.work("g", "order.*");
+        const topics = [];
+        while (topics.length < count) {
+          const job = await takeJob(jobs);
+          topics.push(job.topic);
+          await job.ack();
+        }
+        return topics;
+      };
+      await bus.publish("order.placed:1", "");
+      assert.deepEqual(await drain(1), ["order.placed:1"]);
+      await server.administer(async ({ consumers }) => {
+        await consumers.update("EVENTS", "work-g", { filter_subjects: ["ollie.order.*", "ollie.order.*.:.*"] });
+      });
+      const waiting = ["order.placed:ann@example.com", "order.placed:2", "order.placed:10.0.0.1"];
+      for (const topic of waiting) await bus.publish(topic, "");
+      assert.deepEqual(await drain(3), waiting);
+      assert.deepEqual((await bus.groups?.list())?.map(({ jobs }) => jobs.waiting), [0]);
+    },
+  );
+
+  testOnNats("the record of a purge that stopped at a dot hides no event that it left", STREAM, async (bus, server) => {
+    for (const topic of ["first", "order.placed:ann.lee", "order.placed:1"]) await bus.publish(topic, "");
+    await bus.prune({ filter: "order.placed:1", keep: 0 });
+    await server.administer(async ({ streams }) => {
+      const { metadata = {} } = (await streams.info("EVENTS")).config;
+      const [{ takesIds: _, ...range }] = JSON.parse(metadata["ollie.purges"]);
+      const purges = JSON.stringify([{ ...range, filter: "order.*" }]);
+      await streams.update("EVENTS", { metadata: { ...metadata, "ollie.purges": purges } });
+    });
+    await using reader = await NatsBus.open(server.url(), STREAM);
+    assert.deepEqual(await readTopics(reader, ">", "start"), ["first", "order.placed:ann.lee"]);
+    await reader.prune({ filter: "order.*", keep: 0 });
+    assert.deepEqual(await readTopics(reader, ">", "start"), ["first"]);
   });
 
   testOnNats("a delayed event with an id arrives under its topic, also as the retained one", STREAM, async (bus) => {
