@@ -4,10 +4,20 @@
  *
  * `deno task test --macos` preloads this module in the tests, and in each `ollie` that they start.
  */
+import fs from "node:fs";
 import process from "node:process";
 
 const { chmodSync, dlopen, mkdirSync, statSync, watchFs } = Deno;
 const { clearTimeout, setTimeout } = globalThis;
+const { fstatSync } = fs;
+
+const PIPE_SYMBOLS = {
+  ioctl: { parameters: ["i32", "u64", "buffer"], result: "i32" },
+  poll: { parameters: ["buffer", "u64", "i32"], result: "i32" },
+} as const;
+
+/** Opened at the first use, since some processes may not load a library. */
+let libc: Deno.DynamicLibrary<typeof PIPE_SYMBOLS>["symbols"] | undefined;
 
 /** Time for which FSEvents holds a change, in milliseconds. */
 const LATENCY_MS = 10;
@@ -81,6 +91,16 @@ function dlopenLikeMacos(_path: string, symbols: Deno.ForeignLibraryInterface) {
   return { symbols: { ...linux, ...replacements }, close: () => library.close() };
 }
 
+/** The size of a pipe is the number of its unread bytes, and 0 once its reader has closed it. */
+function fstatLikeMacos(descriptor: number): fs.Stats {
+  const stats = fstatSync(descriptor);
+  if (!stats.isFIFO()) return stats;
+  const [FIONREAD, unread] = [0x541bn, new Int32Array(1)];
+  libc ??= dlopen("libc.so.6", PIPE_SYMBOLS).symbols;
+  if (libc.poll(Int32Array.of(descriptor, 0), 1n, 0) === 0) libc.ioctl(descriptor, FIONREAD, unread);
+  return Object.assign(stats, { size: unread[0] });
+}
+
 /** A preload does not reach a worker, so the worker imports this module first. */
 globalThis.Worker = class extends Worker {
   constructor(module: string | URL, options?: WorkerOptions) {
@@ -91,6 +111,8 @@ globalThis.Worker = class extends Worker {
 
 // Packages choose their native libraries by this.
 Object.defineProperty(process, "platform", { value: "linux" });
+
+Object.assign(fs, { fstatSync: fstatLikeMacos });
 
 Object.assign(Deno, {
   build: { ...Deno.build, os: "darwin" },

@@ -19,6 +19,7 @@ const options = {
   retained: all.retained,
   after: all.after,
   cursor: all.cursor,
+  "widen-cursor": all["widen-cursor"],
   count: all.count,
   until: all.until,
   timeout: all.timeout,

@@ -14,6 +14,7 @@ import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { checkShared, getBackendOptions, openAnyBus, readLinkOptions } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { parseCursor, WIDEN_CURSOR_OPTION } from "../options/cursor.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { warnIfCreatingBus, warnIfWaitingForBus } from "../options/missing_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
@@ -28,6 +29,7 @@ const options = {
     value: "FILE",
     help: "save the position in FILE, and resume there in the next run; the first run starts with the stored events",
   },
+  ...WIDEN_CURSOR_OPTION,
   ...NO_SYNC_OPTION,
   ...HELP_OPTION,
 } as const;
@@ -72,7 +74,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
   const filter = parseFilters(values.event);
-  if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
+  const cursorOptions = parseCursor(values);
   const sync = parseSync(values, findBackend(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);
   const location = await findBackend(from).locate?.(from);
@@ -106,7 +108,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let isComplete = true;
   const activeLink = await link(source, target, {
     filter,
-    cursor: values.cursor,
+    ...cursorOptions,
     signal: stop.signal,
     log,
     onLoss: (message) => {

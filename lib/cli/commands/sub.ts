@@ -6,6 +6,7 @@
 import { HELP_OPTION, JSON_OPTION } from "../options/args.ts";
 import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { WIDEN_CURSOR_OPTION } from "../options/cursor.ts";
 import { FILTER_OPTION, parseSoleBusOperand } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { FORMATS } from "../output/event_writer.ts";
@@ -38,6 +39,7 @@ export const options = {
     help:
       "save the position in FILE, and resume there in the next run; once FILE exists, it overrides the options above",
   },
+  ...WIDEN_CURSOR_OPTION,
 
   count: { heading: "When to stop", short: "c", value: "N", help: "exit after N events" },
   until: { value: "TIME", help: "print the events before TIME, then exit" },

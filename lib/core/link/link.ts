@@ -13,6 +13,7 @@ import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts"
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import {
   acceptAny,
+  BOOLEAN,
   checkOptions,
   FUNCTION,
   OBJECT,
@@ -62,6 +63,8 @@ export interface LinkOptions {
    * the stored events. A link without a cursor copies the events published from now on.
    */
   readonly cursor?: string | CursorStore | undefined;
+  /** Whether the cursor may take filters that it has not had, as in a subscription. `@default {false}` */
+  readonly widenCursor?: boolean | undefined;
   /** Closes the link when aborted, also one that has not begun. */
   readonly signal?: AbortSignal | undefined;
   /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
@@ -77,6 +80,7 @@ export interface LinkOptions {
 const RULES: OptionRules<LinkOptions> = {
   filter: acceptAny(TEXT, TEXT_LIST),
   cursor: acceptAny(TEXT, OBJECT),
+  widenCursor: BOOLEAN,
   signal: SIGNAL,
   log: FUNCTION,
   onLoss: FUNCTION,
@@ -224,7 +228,7 @@ async function copyAll(source: RawLinkEnd, target: RawLinkEnd, options: CopyOpti
  * @returns whether the link has stopped with a backlog of unread events
  */
 async function followSource(source: RawLinkEnd, transfers: Transfers, options: CopyOptions): Promise<boolean> {
-  const { filter = ">", cursor, signal, onReady, log, onLoss } = options;
+  const { filter = ">", cursor, widenCursor, signal, onReady, log, onLoss } = options;
   const aborted = waitForAbort(signal);
   const report = ({ message }: BusError) => onLoss(message);
   const subscribe = (options: RawSubscribeOptions | DurableOptions) =>
@@ -236,7 +240,7 @@ async function followSource(source: RawLinkEnd, transfers: Transfers, options: C
     const drain = () => waitAtMost(DRAIN_TIMEOUT_MS, drained.promise);
     // Without a cursor, the subscription outlasts the signal, for its backlog.
     const subscription = subscribe(
-      cursor === undefined ? { resumable: true } : { cursor, from: "start", ack: "manual", drain, signal },
+      cursor === undefined ? { resumable: true } : { cursor, widenCursor, from: "start", ack: "manual", drain, signal },
     );
     let reader: SourceReader | undefined;
     let stoppedAt: number | undefined;

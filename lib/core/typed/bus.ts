@@ -205,9 +205,16 @@ export interface SubscribeOptions {
   /**
    * Remembers which events have been handled, so that the next subscription with the same cursor resumes there. It is
    * the path of a file, or a store of your own. `from` applies only if the cursor is new, and its default is then
-   * `"start"`. Use one cursor for one bus and one set of filters, in one process at a time. A `Spoke` refuses it.
+   * `"start"`. Use one cursor for one bus, in one process at a time. A `Spoke` refuses it.
    */
   readonly cursor?: string | CursorStore | undefined;
+  /**
+   * Whether the cursor may take filters that it has not had. Their events before its position are skipped. Otherwise
+   * such a subscription fails with the code `conflict`.
+   *
+   * @default {false}
+   */
+  readonly widenCursor?: boolean | undefined;
   /**
    * When an event counts as handled, where there is a cursor. `"next"`: when the loop asks for the next event.
    * `"manual"`: when the subscriber calls {@linkcode BusEvent.ack}, in any order, before it cancels the subscription.

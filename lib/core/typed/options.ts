@@ -58,6 +58,7 @@ export const SUBSCRIBE_RULES: OptionRules<SubscribeOptions> = {
     accepts: (value) => hasMembers(value, { before: TEXT }),
   }),
   cursor: acceptAny(TEXT, OBJECT),
+  widenCursor: BOOLEAN,
   ack: acceptWords("next", "manual"),
   signal: SIGNAL,
   onGap: FUNCTION,

@@ -146,6 +146,20 @@ Deno.test("a cursor resumes where the last run ended", async () => {
   assert.equal((await next()).stdout, "white");
 });
 
+Deno.test("ollie sub refuses a filter that its cursor has not had, unless --widen-cursor goes on from there", async () => {
+  using directory = temporaryDirectory();
+  const { bus } = await createBus(directory.path, COLORS);
+  const cursor = `${directory.path}/cursor`;
+  const read = (...args: string[]) => callOllie(["sub", "--all", "--cursor", cursor, ...args, directory.path]);
+  assert.equal((await read("-e", "color")).stdout, "red\ngreen\n");
+  await bus.publish("number", "two");
+  const { code, stdout, stderr } = await read("-e", "number");
+  assert.deepEqual([code, stdout], [1, ""]);
+  assert.match(stderr, /cursor with the filter "number": .* a cursor of its own, or .* --widen-cursor/);
+  assert.equal((await read("-e", "number", "--widen-cursor")).stdout, "two\n");
+  assert.equal((await callOllie(["sub", "--widen-cursor", directory.path])).code, 2);
+});
+
 Deno.test("ollie sub reports a damaged cursor and prints nothing", async () => {
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS);

@@ -243,17 +243,11 @@ export function testTypedBus(route: Route): void {
     assert.deepEqual(await readRetained(), []);
   });
 
-  test("a worker warns once when only a last * has matched an id", async (bus) => {
-    using warnings = captureConsole("warn");
+  test("a worker with a last * gets the jobs whose ids have dots", async (bus) => {
     for (const name of ["order.placed:7", "order.placed:8", "order.placed:ann@example.com"]) await bus.publish(name);
     const ids: string[] = [];
     await bus.work("g", "order.*", ({ name }) => void ids.push(name.id)).drain();
-    assert.deepEqual(ids, ["7", "8"]);
-    assert.equal(warnings.messages.length, 1);
-    assert.match(
-      warnings.messages[0],
-      /the filter "order\.\*" matches order\.placed:7, .*; use "order\.>" or "order\.placed:\*"$/,
-    );
+    assert.deepEqual(ids, ["7", "8", "ann@example.com"]);
   });
 
   test("a bus that is closed ends its states, and takes no event", async (bus) => {

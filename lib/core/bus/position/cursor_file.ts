@@ -4,6 +4,7 @@
  * ```
  * ollie cursor 2
  * 5d41402a {"position":"…","number":41}
+ * 7e240de7 {"filters":["color"]}
  * 8d777f38 {"id":"2026-05-08T12:35:01,000000001+00:00_color","time":"2026-05-08T12:35:01.000000001Z","number":43}
  * 2a5b8d11 {"position":"…","number":43}
  * ```

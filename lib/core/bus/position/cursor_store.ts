@@ -9,8 +9,8 @@ import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 /**
- * Where a subscription keeps its cursor: a text that is replaced whole. It has about 100 bytes, and as many for each
- * event that was acknowledged before an earlier one.
+ * Where a subscription keeps its cursor: a text that is replaced whole. It has the filters, about 100 further bytes,
+ * and as many for each event that was acknowledged before an earlier one.
  */
 export interface CursorStore {
   /** Returns the text that was saved last, `undefined` if there is none. */

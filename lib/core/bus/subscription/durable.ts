@@ -13,6 +13,8 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs, programTime, realTime, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
 import { type EventKey, RawEvent } from "../../event/event.ts";
+import { filterCovers, isLiteral } from "../../filter/filter.ts";
+import { quoteFilters } from "../../work/group_filters.ts";
 import type { RawSubscribeOptions, RawSubscription } from "../bus.ts";
 import type { Cursor, CursorRecord } from "../position/cursor.ts";
 import type { CursorStore } from "../position/cursor_store.ts";
@@ -24,6 +26,9 @@ import { REJECT_ON_LOSS } from "./subscription.ts";
  * and each run tries the event again.
  */
 const MAX_EVENTS_AFTER_UNREADABLE = 10_000;
+
+/** Maximum number of a cursor's filters that an error names. */
+const MAX_LISTED_FILTERS = 5;
 
 /** Options of a {@linkcode DurableSubscription}. */
 export interface DurableOptions extends RawSubscribeOptions {
@@ -101,14 +106,18 @@ export class DurableSubscription implements RawSubscription {
   /** Subscribes to the remaining stored events; set once the end time has come. */
   #subscribeToRest: (() => RawSubscription) | undefined;
 
-  /** Opens the cursor, then subscribes. */
-  constructor(options: DurableOptions, subscribe: (options: RawSubscribeOptions) => RawSubscription) {
+  /** Opens the cursor, then subscribes. `subscribe` must select the events of `filters`. */
+  constructor(
+    filters: readonly string[],
+    options: DurableOptions,
+    subscribe: (options: RawSubscribeOptions) => RawSubscription,
+  ) {
     this.#endTime = typeof options.until === "object" ? options.until.before : undefined;
     this.#isManualAck = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
     this.#drain = options.drain;
-    this.#opened = this.#open(options, subscribe);
+    this.#opened = this.#open(filters, options, subscribe);
     this.ready = this.#opened.then(() => {});
     // Mark the rejection as handled: next() reports the same error.
     this.ready.catch(() => this.#closed.resolve());
@@ -311,6 +320,7 @@ export class DurableSubscription implements RawSubscription {
   }
 
   async #open(
+    filters: readonly string[],
     options: DurableOptions,
     subscribe: (options: RawSubscribeOptions) => RawSubscription,
   ): Promise<RawSubscription | undefined> {
@@ -322,6 +332,7 @@ export class DurableSubscription implements RawSubscription {
     const { committed } = cursor.state;
     this.#lastEventNumber = committed?.number ?? 0;
     try {
+      if (!options.widenCursor) checkFilters(filters, cursor.state.filters, options.cursor);
       const start = committed === undefined ? from : { after: committed.position };
       const sharedOptions = { signal, includeExpired, onIdle, resumable: true, ...REJECT_ON_LOSS };
       const endsLater = this.#remainingMs > 0;
@@ -332,7 +343,13 @@ export class DurableSubscription implements RawSubscription {
       if (endsLater) {
         this.#scheduleEnd(() => subscribe({ ...sharedOptions, from: { after: this.position ?? "" }, until: "now" }));
       }
-      if (committed === undefined) await this.#saveStart(subscription.position, signal);
+      if (committed === undefined) {
+        // They are saved with the first position.
+        cursor.state.add({ filters });
+        await this.#saveStart(subscription.position, signal);
+      } else if (JSON.stringify(filters) !== JSON.stringify(cursor.state.filters)) {
+        await this.#save({ filters });
+      }
       return subscription;
     } catch (error) {
       await this.#subscription?.return();
@@ -366,6 +383,28 @@ function checkStartPosition(from: NonNullable<RawSubscribeOptions["from"]>): voi
     "invalid",
     `cannot begin a cursor with ${description}: the cursor would mark the skipped events as handled; ` +
       `leave the cursor out, or begin with "start", "now" or a time`,
+  );
+}
+
+/** Refuses a filter whose events the cursor may have passed without delivering them. */
+function checkFilters(
+  filters: readonly string[],
+  recorded: readonly string[] | undefined,
+  cursor: string | CursorStore,
+): void {
+  if (recorded === undefined) return;
+  const known = new Set(recorded);
+  const wildcards = recorded.filter((filter) => !isLiteral(filter));
+  const added = filters.find((filter) => !known.has(filter) && !wildcards.some((wide) => filterCovers(wide, filter)));
+  if (added === undefined) return;
+  const name = typeof cursor === "string" ? ` ${cursor}` : "";
+  const listed = quoteFilters(recorded.slice(0, MAX_LISTED_FILTERS)) +
+    (recorded.length > MAX_LISTED_FILTERS ? " and others" : "");
+  throw new BusError(
+    "conflict",
+    `cannot use the cursor${name} with the filter ${quoteFilters([added])}: its last run read only ${listed}, ` +
+      "so it would skip earlier events; give this filter a cursor of its own, " +
+      "or go on from here with --widen-cursor (in a program, widenCursor: true)",
   );
 }
 

@@ -43,7 +43,7 @@ export interface PendingRead<Event> {
 }
 
 /** Options of a subscription that concern all backends. */
-export type ReaderOptions = Omit<RawSubscribeOptions, "from" | "resumable" | "cursor" | "ack">;
+export type ReaderOptions = Omit<RawSubscribeOptions, "from" | "resumable" | "cursor" | "widenCursor" | "ack">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
 export const REJECT_ON_LOSS: Readonly<Record<"onGap" | "onUnreadable", (error: BusError) => never>> = {

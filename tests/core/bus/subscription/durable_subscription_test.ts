@@ -42,6 +42,48 @@ async function scene(...payloads: readonly string[]) {
 }
 
 for (const kind of ["file", "store"] as const) {
+  /** Creates a bus with orders and refunds, and a function that reads its stored topics with a cursor. */
+  const createShop = async () => {
+    const shop = await scene();
+    const publish = async (...topics: string[]) => {
+      for (const topic of topics) await shop.bus.publish(topic, "");
+    };
+    const read = (filters: string[], widenCursor = false) => {
+      const events = shop.bus.subscribe(filters, { cursor: shop.cursors[kind], widenCursor, until: "now" });
+      return Array.fromAsync(events, ({ topic }) => topic);
+    };
+    await publish("order:1", "refund:1", "order:2");
+    return { ...shop, publish, read };
+  };
+
+  Deno.test(`a cursor in a ${kind} refuses a filter whose events it has passed, and stays as it is`, async () => {
+    await using shop = await createShop();
+    assert.deepEqual(await shop.read(["order:*"]), ["order:1", "order:2"]);
+    await shop.publish("order:3");
+    for (const filters of [["refund:*"], ["order:*", "refund:1"], [">"]]) {
+      await assert.rejects(shop.read(filters), { code: "conflict", message: /read only "order:\*".*widenCursor/ });
+    }
+    assert.deepEqual(await shop.read(["order:*"]), ["order:3"]);
+  });
+
+  Deno.test(`a narrower run narrows the filters of a cursor in a ${kind}`, async () => {
+    await using shop = await createShop();
+    await shop.read([">"]);
+    await shop.publish("refund:2", "order:3");
+    assert.deepEqual(await shop.read(["order:*", "other"]), ["order:3"]);
+    assert.deepEqual(await shop.read(["other", "order:*"]), []);
+    await assert.rejects(shop.read([">"]), { code: "conflict" });
+  });
+
+  Deno.test(`with widenCursor, a cursor in a ${kind} takes other filters from its position on`, async () => {
+    await using shop = await createShop();
+    await shop.read(["order:*"]);
+    await shop.publish("refund:2", "order:3");
+    assert.deepEqual(await shop.read([">"], true), ["refund:2", "order:3"]);
+    await shop.publish("refund:3");
+    assert.deepEqual(await shop.read([">"]), ["refund:3"]);
+  });
+
   Deno.test(`a subscription with a cursor in a ${kind} resumes after the event that was handled last`, async () => {
     await using scene_ = await scene("1", "2", "3");
     const { bus, cursors: { [kind]: cursor } } = scene_;
@@ -191,7 +233,7 @@ async function readList(cursor: string | CursorStore, events: readonly RawEvent[
   const found: string[] = [];
   const onUnreadable = ({ message }: Error) => found.push(`unreadable ${message}`);
   const options = { cursor, ack: "manual", until: "now", onUnreadable } as const;
-  for await (const event of new DurableSubscription(options, (from) => new ListSubscription(events, from))) {
+  for await (const event of new DurableSubscription([">"], options, (from) => new ListSubscription(events, from))) {
     found.push(event.id);
     if (!left.includes(event.id)) await event.ack();
   }
@@ -203,7 +245,7 @@ Deno.test("a cursor can be opened again after a signal or an error has ended a l
   const { bus, cursors: { file } } = scene_;
   const stop = new AbortController();
   for await (const _ of bus.subscribe("n", { cursor: file, signal: stop.signal })) stop.abort();
-  const broken = new DurableSubscription({ cursor: file }, (options) => {
+  const broken = new DurableSubscription(["n"], { cursor: file }, (options) => {
     const subscription = new AwaySubscription(options);
     subscription.begin();
     subscription.fail(new BusError("failed", "broken"));
@@ -224,7 +266,11 @@ class AwaySubscription extends PullSubscription {
 }
 
 Deno.test("a subscription with a cursor can be cancelled while its bus cannot be reached", async () => {
-  const subscription = new DurableSubscription({ cursor: new TextStore() }, (options) => new AwaySubscription(options));
+  const subscription = new DurableSubscription(
+    [">"],
+    { cursor: new TextStore() },
+    (options) => new AwaySubscription(options),
+  );
   const next = subscription.next();
   // The store is read first.
   await new Promise((resolve) => setTimeout(resolve));
@@ -236,7 +282,7 @@ Deno.test("a subscription with a cursor can be cancelled while its bus cannot be
 Deno.test("a subscription that cannot begin its cursor is cancelled", async () => {
   await using bus = new MemoryBus();
   let inner: RawSubscription | undefined;
-  const subscription = new DurableSubscription({ cursor: new TextStore(), from: "now" }, (options) => {
+  const subscription = new DurableSubscription([">"], { cursor: new TextStore(), from: "now" }, (options) => {
     return inner = bus.subscribe("n", options);
   });
   await assert.rejects(subscription.next(), /^BusError: cannot save the first position of a cursor/);
@@ -283,7 +329,7 @@ Deno.test("a cancelled subscription has saved its cursor", async () => {
 /** Subscribes to a list of numbered events, which the test acknowledges. */
 function subscribeToList(count: number, options: DurableOptions): DurableSubscription {
   const events = Array.from({ length: count }, (_, at) => numbered(at + 1));
-  return new DurableSubscription({ ack: "manual", ...options }, (from) => new ListSubscription(events, from));
+  return new DurableSubscription([">"], { ack: "manual", ...options }, (from) => new ListSubscription(events, from));
 }
 
 Deno.test("a new cursor is ready only when its first position is saved", async () => {
@@ -328,7 +374,7 @@ Deno.test("a cursor leaves an event after its end time to the next run, also if 
   const cursor = new TextStore();
   const events = [new RawEvent({ ...numbered(1), time: "2999-01-01T00:00:00.000000000Z" }), numbered(2)];
   const options = { cursor, until: { before: "2026-06-01T00:00:00.000000000Z" } };
-  await Array.fromAsync(new DurableSubscription(options, (from) => new ListSubscription(events, from)));
+  await Array.fromAsync(new DurableSubscription([">"], options, (from) => new ListSubscription(events, from)));
   assert.deepEqual(await readList(cursor, events), ["1"]);
 });
 
@@ -337,14 +383,14 @@ Deno.test("a cursor moves its position past an event that an earlier run has ack
   const events = [numbered(1), numbered(2)];
   await readList(cursor, events, ["1"]);
   await readList(cursor, events);
-  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "2", number: 2 }]);
+  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "2", number: 2 }, { filters: [">"] }]);
 });
 
 Deno.test("a cursor forgets acknowledged events that were removed before they came again", async () => {
   const cursor = new TextStore();
   assert.deepEqual(await readList(cursor, [1, 2, 3].map((id) => numbered(id)), ["1"]), ["1", "2", "3"]);
   assert.deepEqual(await readList(cursor, [4, 5, 6].map((id) => numbered(id))), ["4", "5", "6"]);
-  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "6", number: 3 }]);
+  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "6", number: 3 }, { filters: [">"] }]);
 });
 
 Deno.test("a cursor skips an acknowledged event in each run until the events before it are acknowledged", async () => {
@@ -414,4 +460,16 @@ Deno.test("a cursor stays short while its subscriber reads thousands of stored e
   }
   assert.deepEqual(counts, [2500, 0]);
   assert(longest < 200, `it has had ${longest} characters`);
+});
+
+Deno.test("a cursor without filters adopts those of its next run", async () => {
+  await using scene_ = await scene("1");
+  const { bus, cursors: { store: cursor } } = scene_;
+  const read = (filter: string) =>
+    Array.fromAsync(bus.subscribe(filter, { cursor, until: "now" }), (event) => event.text());
+  await read("n");
+  cursor.text = JSON.stringify(JSON.parse(cursor.text ?? "").slice(0, 1));
+  await bus.publish("m", "2");
+  assert.deepEqual(await read("m"), ["2"]);
+  await assert.rejects(read("n"), { code: "conflict" });
 });
