@@ -25,7 +25,7 @@
  *
  * @module
  */
-import { type AsyncStorage, getNodeProcess } from "../runtime/node.ts";
+import { type AsyncStorage, getNodeProcess, loadBuiltinModule } from "../runtime/node.ts";
 import { realTime } from "../time/clock.ts";
 import { unwrapFake } from "../time/fake_timers.ts";
 import { hasWaitingTasks, isTimeSliceOver, queueTimeSlice, TIME_SLICE_MS, yieldToEventLoop } from "./event_loop.ts";
@@ -130,7 +130,11 @@ export function getClient(): Client | undefined {
 /** Runs a task, and all tasks that it starts, for a client. */
 export function runFor<Result>(client: Client, task: () => Result): Result {
   if (!("process" in globalThis)) return task();
-  storage ??= new (getNodeProcess().getBuiltinModule("node:async_hooks").AsyncLocalStorage)();
+  if (storage === undefined) {
+    // A microtask may create the storage while the module loads.
+    const { AsyncLocalStorage } = loadBuiltinModule("node:async_hooks");
+    storage ??= new AsyncLocalStorage();
+  }
   return storage.run(client, task);
 }
 

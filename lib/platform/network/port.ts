@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { hasBuiltinModules, loadBuiltinModule } from "../runtime/node.ts";
 import { realTime } from "../time/clock.ts";
 
 /** One end of a channel between threads. */
@@ -71,7 +72,6 @@ export function listenToPort(
 /** Closes a port of a `MessageChannel`. The channel between a worker and its parent stays open for the program. */
 export function closePort(port: Port): void {
   if (!(port instanceof MessagePort)) return;
-  // Pages check this module without the types of Node.
-  const threads = Reflect.get(globalThis, "process")?.getBuiltinModule?.("node:worker_threads");
+  const threads = hasBuiltinModules() ? loadBuiltinModule("node:worker_threads") : undefined;
   if (!Object.is(port, threads?.parentPort)) port.close();
 }

@@ -10,7 +10,7 @@
  */
 import { writeAll } from "../encoding/bytes.ts";
 import { type DenoConnection, type DenoRuntime, getDenoRuntime } from "../runtime/deno.ts";
-import { type Duplex, getNodeProcess } from "../runtime/node.ts";
+import { type Duplex, loadBuiltinModule } from "../runtime/node.ts";
 import { canDial, dial } from "./dial.ts";
 import { createProxyAwareClient, selectProxy } from "./proxy.ts";
 import { loadWs, type WsClient } from "./ws_loader.ts";
@@ -85,9 +85,9 @@ function openWithWs(
  * server with thousands of connections.
  */
 function toDuplex(connection: DenoConnection): Duplex {
-  const { Duplex } = getNodeProcess().getBuiltinModule("node:stream");
+  const { Duplex } = loadBuiltinModule("node:stream");
   // Short `Buffer`s come from a pool. A new array for each read would take longer than the read.
-  const { Buffer } = getNodeProcess().getBuiltinModule("node:buffer");
+  const { Buffer } = loadBuiltinModule("node:buffer");
   const buffer = new Uint8Array(READ_BYTES);
   return new Duplex({
     read() {

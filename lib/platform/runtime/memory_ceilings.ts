@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { loadBuiltinModule } from "./node.ts";
 import { hasPermission } from "./system.ts";
 import { throttleLog } from "./throttle_log.ts";
 
@@ -98,10 +99,10 @@ export function sizeCeilings(memoryBytes?: number): void {
 export function detectMemory(): number {
   const { process } = globalThis;
   if (process?.constrainedMemory === undefined || !hasPermission("sys", "systemMemoryInfo")) return TABLE_BYTES;
-  const machineBytes = process.getBuiltinModule("node:os").totalmem();
+  const machineBytes = loadBuiltinModule<typeof import("node:os")>("node:os").totalmem();
   // Without a limit, a runtime reports 0 or a huge number.
   const cgroupBytes = process.constrainedMemory() || Infinity;
-  const heapBytes = process.getBuiltinModule("node:v8").getHeapStatistics().heap_size_limit;
+  const heapBytes = loadBuiltinModule<typeof import("node:v8")>("node:v8").getHeapStatistics().heap_size_limit;
   return Math.min(cgroupBytes < machineBytes ? cgroupBytes : Math.floor(machineBytes / 2), heapBytes);
 }
 

@@ -33,19 +33,26 @@ export interface AsyncStorage<Store> {
 
 type RunInContext = <Result>(task: () => Result) => Result;
 
-interface NodeProcess {
-  env: object;
-  nextTick(callback: () => void): void;
-  getBuiltinModule(name: "node:async_hooks"): {
-    AsyncLocalStorage: { new <Store>(): AsyncStorage<Store>; snapshot(): RunInContext };
+/** The parts of Node's modules that code for pages uses. Other code states the type of its module. */
+interface BuiltinModules {
+  "node:async_hooks": { AsyncLocalStorage: { new <Store>(): AsyncStorage<Store>; snapshot(): RunInContext } };
+  "node:stream": { Duplex: new (options: DuplexOptions) => Duplex };
+  "node:buffer": { Buffer: BufferConstructor };
+  "node:crypto": {
+    hash(algorithm: string, text: string, encoding: "hex"): string;
+    timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
   };
-  getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
-  getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
-  getBuiltinModule(name: "node:crypto"): { hash(algorithm: string, text: string, encoding: "hex"): string };
-  getBuiltinModule(name: "node:zlib"): {
+  "node:worker_threads": { isMainThread: boolean; parentPort: unknown };
+  "node:zlib": {
     gzipSync(text: string, options: { level: number }): Uint8Array;
     gunzipSync(bytes: Uint8Array): Uint8Array;
   };
+}
+
+interface NodeProcess {
+  env: object;
+  nextTick(callback: () => void): void;
+  getBuiltinModule(name: string): unknown;
 }
 
 /** Returns the global `process`. A browser has none. */
@@ -53,11 +60,34 @@ export function getNodeProcess(): NodeProcess {
   return Reflect.get<object, string>(globalThis, "process");
 }
 
+/** Whether this runtime has Node's modules. A bundler may give a page a `process` with only its `env`. */
+export function hasBuiltinModules(): boolean {
+  return getDenoRuntime() !== undefined || "getBuiltinModule" in Object(getNodeProcess());
+}
+
+const loadedModules = new Map<string, unknown>();
+
+/**
+ * Returns a module of Node. Its first call for a module may run the pending microtasks.
+ *
+ * WORKAROUND(Deno 2.9.6): In a request handler or a timer, Deno runs them in the middle of loading a module. If one of
+ * them needs a module too, it finds that half initialized, and throws. So they run first. To load the modules ahead
+ * would add 20 ms or more to the start of each program.
+ */
+export function loadBuiltinModule<Name extends keyof BuiltinModules>(name: Name): BuiltinModules[Name];
+export function loadBuiltinModule<Module>(name: string): Module;
+export function loadBuiltinModule(name: string): unknown {
+  if (!loadedModules.has(name)) {
+    const deno = Object(getDenoRuntime());
+    deno[deno.internal]?.core?.runMicrotasks?.();
+    loadedModules.set(name, getNodeProcess().getBuiltinModule(name));
+  }
+  return loadedModules.get(name);
+}
+
 /** Returns a function that runs a task in the present async context. A browser has none. */
 export function captureAsyncContext(): RunInContext {
-  // A bundler may give a page a `process` with only its `env`.
-  if (!("process" in globalThis && "getBuiltinModule" in getNodeProcess())) return (task) => task();
-  return getNodeProcess().getBuiltinModule("node:async_hooks").AsyncLocalStorage.snapshot();
+  return hasBuiltinModules() ? loadBuiltinModule("node:async_hooks").AsyncLocalStorage.snapshot() : (task) => task();
 }
 
 /** Settles when the last import has restored `process.env`. */

@@ -6,6 +6,7 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
+import { loadBuiltinModule } from "./node.ts";
 
 /** The metadata of a file, as in stat(2). A member is `null` where the system lacks it. */
 export interface FileInfo {
@@ -88,11 +89,9 @@ export function hasPermission(name: keyof typeof SCOPE_MEMBERS, scope?: string):
   return !isDeno || Deno.permissions.querySync({ name, [SCOPE_MEMBERS[name]]: scope }).state === "granted";
 }
 
-let nodeFs: typeof NodeFs | undefined;
-
 /** Returns `node:fs`. Deno takes 20 ms to load it, and a static import would fail in the bundlers of pages. */
 export function loadNodeFs(): typeof NodeFs {
-  return nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
+  return loadBuiltinModule<typeof NodeFs>("node:fs");
 }
 
 let isLastingWorker = false;
@@ -106,7 +105,7 @@ export function declareLastingThread(): void {
 export function isLastingThread(): boolean {
   if (isLastingWorker) return true;
   if (isDeno) return !("postMessage" in globalThis);
-  return globalThis.process.getBuiltinModule("node:worker_threads").isMainThread;
+  return loadBuiltinModule("node:worker_threads").isMainThread;
 }
 
 /**

@@ -11,6 +11,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
+import { loadBuiltinModule } from "../../platform/runtime/node.ts";
 import { acceptIntegers, checkOptions, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import type { ServedHub } from "../hub/serve.ts";
@@ -149,7 +150,7 @@ async function authenticateClient(incoming: Incoming, secret: string): Promise<I
   try {
     const stream = await connection.acceptBi();
     const clientSecret = await stream.recv.readExact(SECRET_LENGTH);
-    const { timingSafeEqual } = globalThis.process.getBuiltinModule("node:crypto");
+    const { timingSafeEqual } = loadBuiltinModule("node:crypto");
     if (timingSafeEqual(Uint8Array.from(clientSecret), utf8.encode(secret))) return new IrohStream(connection, stream);
   } catch {
     // The client has closed the stream, or was too late.

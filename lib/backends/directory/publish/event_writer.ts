@@ -12,7 +12,6 @@
  *
  * @module
  */
-import type * as NodeFs from "node:fs";
 import type { Published, PublishResult, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
@@ -31,7 +30,7 @@ import {
   tryLinkFile,
 } from "../../../platform/files/writer.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
-import type { OpenFile } from "../../../platform/runtime/system.ts";
+import { loadNodeFs, type OpenFile } from "../../../platform/runtime/system.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { isEventName, type Origin, parseNameTime } from "../../store/event_name.ts";
 import type { NewEvent } from "../../store/ledger.ts";
@@ -494,7 +493,6 @@ class FreeNameChecker {
   /** Whether `existsSync` has found a file that is known to exist, and so can be trusted. */
   #isExistsSyncReliable = false;
   #checkCount = 0;
-  #existsSync: typeof NodeFs.existsSync | undefined;
 
   /** Records a file that has just been published. */
   recordExisting(path: string): void {
@@ -509,7 +507,7 @@ class FreeNameChecker {
    */
   isFree(path: string): boolean {
     if (++this.#checkCount > CHECKS_BEFORE_NODE_FS && this.#existingPath !== undefined) {
-      const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
+      const { existsSync } = loadNodeFs();
       if ((this.#isExistsSyncReliable ||= existsSync(this.#existingPath)) && !existsSync(path)) return true;
     }
     return lstatIfExists(path) === undefined;

@@ -6,7 +6,7 @@
  */
 import type { Published } from "../../../core/bus/bus.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
-import { getNodeProcess } from "../../../platform/runtime/node.ts";
+import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { findHeaderValue, parseStoredHeaders } from "../headers.ts";
 import type { StoredMsg } from "../library.ts";
 import { SideStream } from "../stream/side_stream.ts";
@@ -92,7 +92,7 @@ export class MoveArchive {
   /** Stores a document. */
   async write<Name extends keyof Documents>(name: Name, document: Documents[Name]): Promise<void> {
     // A higher level takes twice as long, and saves a tenth.
-    const bytes = getNodeProcess().getBuiltinModule("node:zlib").gzipSync(JSON.stringify(document), { level: 1 });
+    const bytes = loadBuiltinModule("node:zlib").gzipSync(JSON.stringify(document), { level: 1 });
     const { publisher } = await this.sideStream.open(true);
     const partBytes = Math.min(MAX_PART_BYTES, this.#busStream.connection.maxPayload - PART_HEADER_BYTES);
     const parts = Math.ceil(bytes.length / partBytes);
@@ -111,7 +111,7 @@ export class MoveArchive {
       count = Number(findHeaderValue(parseStoredHeaders(message), PARTS_HEADER));
       parts.push(message.data);
     }
-    const bytes = getNodeProcess().getBuiltinModule("node:zlib").gunzipSync(concatBytes(parts));
+    const bytes = loadBuiltinModule("node:zlib").gunzipSync(concatBytes(parts));
     return JSON.parse(new TextDecoder().decode(bytes));
   }
 

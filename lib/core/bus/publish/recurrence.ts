@@ -7,7 +7,7 @@
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { getNodeProcess } from "../../../platform/runtime/node.ts";
+import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { RawPublishOptions } from "../bus.ts";
 import { generateDelayedId } from "../delayed.ts";
@@ -82,7 +82,7 @@ export function deriveScheduleId(
  */
 export function hashScheduleKey(topic: string, key: string | readonly unknown[]): string {
   // The hash of Web Crypto is asynchronous, so an earlier schedule could overtake the one that replaces it.
-  const { hash } = getNodeProcess().getBuiltinModule("node:crypto");
+  const { hash } = loadBuiltinModule("node:crypto");
   return `key-${hash("sha256", JSON.stringify([topic, key]), "hex").slice(0, 20)}`;
 }
 
