@@ -14,12 +14,17 @@ import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../
 import {
   createDirectory,
   createFile,
+  distinguishesGroup,
   generateTemporaryPath,
+  GROUP_WRITE,
   ignorePrivateGroup,
   inheritPermissions,
+  isPublicDirectory,
+  OTHERS_WRITE,
   PRIVATE_FILE,
   probeUserId,
   removeQuietly,
+  SETGID_BIT,
 } from "../../platform/files/writer.ts";
 import { hasCode, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type FileInfo, hasPermission } from "../../platform/runtime/system.ts";
@@ -92,12 +97,33 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
   if (subdirectory === "work" && refusesColons(busPath)) throw new Error(NO_COLONS_REASON);
   // A user who can open a database can lock it for ever.
   const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
-  const permissions = inheritPermissions(ignorePrivateGroup(Deno.statSync(getParentDirectory(path))), kind);
-  // A user who may not enter `events/` must not read headers or the ledger either.
-  const eventsMode = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events`))?.mode ?? 0o777;
-  const deniedBits = (~eventsMode & 0o011) * 0o7;
-  createDirectory(path, { ...permissions, mode: permissions.mode & ~deniedBits });
+  createDirectory(path, inheritPermissions(statForUsers(busPath, getParentDirectory(path)), kind));
   return checkSubdirectory(busPath, subdirectory);
+}
+
+/**
+ * Returns a directory of a bus with only the permissions of the bus's users. A user who may not enter `events/` must not
+ * read headers, the ledger or the names of pruned events either.
+ */
+export function statForUsers(busPath: string, path = busPath): FileInfo {
+  const info = ignorePrivateGroup(Deno.statSync(path));
+  const eventsMode = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events`))?.mode ?? chooseNewBusMode(busPath);
+  const deniedBits = (~eventsMode & 0o011) * 0o7;
+  return { ...info, mode: info.mode && info.mode & ~deniedBits };
+}
+
+/**
+ * Returns the mode that admits the users of a new bus. `mkdir` and service managers let all users read a directory by
+ * default, so that alone shares no bus.
+ */
+function chooseNewBusMode(busPath: string): number {
+  const directory = ignorePrivateGroup(Deno.statSync(busPath));
+  const mode = directory.mode ?? 0;
+  const has = (bits: number) => (mode & bits) === bits;
+  // The users of a directory such as /tmp do not trust each other.
+  if (isPublicDirectory(directory)) return 0o700;
+  if (has(OTHERS_WRITE) || has(SETGID_BIT | GROUP_WRITE)) return 0o777;
+  return has(SETGID_BIT) || distinguishesGroup(mode) ? 0o770 : 0o700;
 }
 
 /**

@@ -9,7 +9,15 @@ import { createSystemError, hasCode, tryOrUndefined } from "../runtime/errors.ts
 import { type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
-import { createDirectories, GROUP_WRITE, OTHERS_WRITE, probeUserId, SETGID_BIT, STICKY_BIT } from "./writer.ts";
+import {
+  createDirectories,
+  GROUP_WRITE,
+  NEW_PARENT_MODE,
+  OTHERS_WRITE,
+  probeUserId,
+  SETGID_BIT,
+  STICKY_BIT,
+} from "./writer.ts";
 
 /** Linux refuses a path with more links than this. See path_resolution(7). */
 const MAX_LINKS = 40;
@@ -299,11 +307,11 @@ export function resolveTrustedSymlink(path: string): string {
 }
 
 /** Creates a directory and its missing parents. It checks each one afterwards, since another user may be faster. */
-export function createCheckedDirectories(userPath: string): void {
+export function createCheckedDirectories(userPath: string, baseMode?: number): void {
   const { path, info, vacantPath } = checkPath(userPath);
   if (info !== undefined) return;
   const parent = getParentDirectory(path);
-  if (isWithin(parent, vacantPath) && hasPermission("write", parent)) createCheckedDirectories(parent);
-  createDirectories(userPath);
+  if (isWithin(parent, vacantPath) && hasPermission("write", parent)) createCheckedDirectories(parent, NEW_PARENT_MODE);
+  createDirectories(userPath, baseMode);
   confirmPath(userPath);
 }

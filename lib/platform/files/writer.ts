@@ -24,6 +24,9 @@ const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
 export const OTHERS_WRITE = 0o002;
 
+/** The mode of a missing parent of a bus, before the umask. The buses of other users may follow in it. */
+export const NEW_PARENT_MODE = 0o755;
+
 /** Maximum difference between the times of a new directory, in milliseconds. */
 const MAX_MKDIR_MS = 100;
 
@@ -84,6 +87,11 @@ export function ignorePrivateGroup(directory: FileInfo): FileInfo {
 /** Whether a file has one of some mode bits. Never on Windows, where Deno reports the same bits for all users. */
 export function hasModeBit({ mode }: FileInfo, bits: number): boolean {
   return system.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
+}
+
+/** Whether all users may add files to a directory, but not replace those of others, as in `/tmp`. */
+export function isPublicDirectory(directory: FileInfo): boolean {
+  return hasModeBit(directory, STICKY_BIT) && hasModeBit(directory, OTHERS_WRITE);
 }
 
 /** Whether a mode gives the group other rights than all other users. */
@@ -325,28 +333,29 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
 }
 
 /**
- * Creates a directory that a user has named, and its missing parents. Only its owner may write to it, and the umask
- * decides who may read. Below a directory with the set-group-ID bit, the group gets the permissions that it has there.
- * Root gives it to the owner of its parent.
+ * Creates a directory that a user has named, and its missing parents. Only its owner may enter it, and the umask decides
+ * who may read the parents. Below a directory with the set-group-ID bit, the group gets the permissions that it has
+ * there. Root gives it to the owner of its parent.
  *
+ * @param baseMode the mode of the directory before the umask, and without the permissions that the group inherits
  * @throws {Deno.errors.AlreadyExists} If the path contains a dangling symbolic link.
  */
-export function createDirectories(userPath: string): void {
+export function createDirectories(userPath: string, baseMode = 0o700): void {
   if (ignoreNotFound(() => system.statSync(userPath)) !== undefined) return;
   const path = userPath.replace(/(?<=.)\/+$/, "");
   const parent = getParentDirectory(path);
   if (hasPermission("read", parent) && hasPermission("write", parent)) {
-    createDirectories(parent);
+    createDirectories(parent, NEW_PARENT_MODE);
     const { uid, mode } = system.statSync(parent);
     // Only on Linux does a new directory inherit the set-group-ID bit by itself.
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & (SETGID_BIT | GROUP_BITS) : 0;
     const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
     const choosePermissions = (created: number) => ({ uid: owner, gid: null, mode: created | groupBits });
-    createDirectoryAtomically(path, 0o755 | (groupBits & GROUP_BITS), choosePermissions);
+    createDirectoryAtomically(path, baseMode | (groupBits & GROUP_BITS), choosePermissions);
   }
   // WORKAROUND(Deno 2.9.6): Deno lets a program create the parents of a directory that it may write to, but only
   // together with the directory.
-  system.mkdirSync(path, { mode: 0o755, recursive: true });
+  system.mkdirSync(path, { mode: baseMode, recursive: true });
 }
 
 /**

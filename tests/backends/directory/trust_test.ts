@@ -289,12 +289,46 @@ Deno.test("files in a directory of a group get its permissions with any umask", 
   }
 });
 
-Deno.test("only the owner may write to a new bus and its new parents with any umask", async () => {
+Deno.test("only the owner may enter a new bus, and write to its new parents, with any umask", async () => {
   using _umask = changeUmask(0);
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(`${directory.path}/a/b`);
   await bus.publish("n", "x");
-  for (const part of ["a", "a/b", "a/b/events"]) assert.equal(readMode(`${directory.path}/${part}`), 0o755, part);
+  const modes = ["a", "a/b", "a/b/events"].map((part) => readMode(`${directory.path}/${part}`));
+  assert.deepEqual(modes, [0o755, 0o700, 0o700]);
+});
+
+/** Uses a bus so that it has each kind of file, and returns the permissions of its parts. */
+async function fillBus(path: string): Promise<number[]> {
+  await using bus = new DirectoryBus(path);
+  for (const key of ["1", "2"]) await bus.publish("n", "x", { key, headers: { a: "b" }, via: ["0".repeat(32)] });
+  await bus.prune({ keep: 1 });
+  return ["events", "tmp", "headers", "via", "pruned"].map((part) => readMode(`${path}/${part}`) & 0o777);
+}
+
+Deno.test("a new bus in an existing directory is private unless that directory is shared", async () => {
+  using _confinement = assumeConfinement();
+  for (
+    const [mode, expected] of [
+      [0o755, 0o700],
+      [0o1777, 0o700],
+      [0o750, 0o750],
+      [0o770, 0o770],
+      [0o2755, 0o750],
+      [0o2775, 0o775],
+    ]
+  ) {
+    using directory = temporaryDirectory();
+    Deno.chmodSync(directory.path, mode);
+    assert.deepEqual(await fillBus(directory.path), [...Array(4).fill(expected), expected & 0o644], mode.toString(8));
+  }
+});
+
+Deno.test("an existing bus that all users can read stays so", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  for (const part of ["", "/events"]) Deno.chmodSync(directory.path + part, 0o755);
+  assert.deepEqual(await fillBus(directory.path), [0o755, 0o755, 0o755, 0o755, 0o644]);
 });
 
 Deno.test("a directory of mode 775 shares no bus or cursor with its owner's private group", async () => {
@@ -312,7 +346,7 @@ Deno.test("a directory of mode 775 shares no bus or cursor with its owner's priv
   // The user who runs this test may have no private group.
   const { uid, gid } = Deno.statSync(path);
   const modes = ["events", "bus.db", "cursor"].map((name) => readMode(`${path}/${name}`));
-  assert.deepEqual(modes, uid === gid ? [0o755, 0o600, 0o600] : [0o2775, 0o660, 0o660]);
+  assert.deepEqual(modes, uid === gid ? [0o700, 0o600, 0o600] : [0o2770, 0o660, 0o660]);
 });
 
 Deno.test("headers and delayed events are hidden from the users who may not enter events/", async () => {

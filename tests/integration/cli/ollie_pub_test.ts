@@ -29,10 +29,11 @@ async function run(
   return { code, stdout: text.decode(stdout), stderr: text.decode(stderr) };
 }
 
-/** Creates a bus with one event, which `ollie pub` could have published. */
+/** Creates a bus that all users can read, with one event, which `ollie pub` could have published. */
 async function newBus(): Promise<TemporaryDirectory> {
   const directory = temporaryDirectory();
-  Deno.chmodSync(directory.path, 0o755);
+  Deno.mkdirSync(`${directory.path}/events`);
+  for (const part of ["", "/events"]) Deno.chmodSync(directory.path + part, 0o755);
   await using publisher = new DirectoryPublisher(directory.path);
   await publisher.publish("first", "0");
   return directory;

@@ -185,7 +185,7 @@ Deno.test("a waiting subscriber refuses the bus that another user creates in a s
   using machine = await createMachine();
   await using subscriber = machine.start("member", "sub ../tmp/a");
   await subscriber.stderr.next();
-  await machine.succeed("reader", "umask 0; ollie pub -d x ../tmp/a a");
+  await machine.succeed("reader", "umask 0; mkdir -p ../tmp/a/events; ollie pub -d x ../tmp/a a");
   assert.match(await subscriber.stderr.next() ?? "", /belongs to the user 61003/);
 });
 

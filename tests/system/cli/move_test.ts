@@ -99,7 +99,7 @@ Deno.test("a move refuses an empty database that another user has put in the pla
 
 Deno.test("a user who may only read a bus cannot move it, and creates nothing", async () => {
   using machine = new Machine(0o755);
-  await machine.succeed("owner", "ollie pub -d 1 $bus a");
+  await machine.succeed("owner", "mkdir -m 755 $bus/events; ollie pub -d 1 $bus a");
   assert.match((await machine.run("reader", "ollie move $bus sqlite:new.db")).stderr, /permission denied/);
   assert.equal(await machine.succeed("reader", "ollie events $bus"), "1\n");
 });

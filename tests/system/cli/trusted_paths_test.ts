@@ -113,7 +113,7 @@ Deno.test("a waiting subscriber refuses the bus that another user creates below 
   using machine = await createMachine();
   await using subscriber = machine.start("member", "sub ../tmp/app/bus");
   await subscriber.stderr.next();
-  await machine.succeed("reader", "umask 0; ollie pub -d x ../tmp/app/bus a");
+  await machine.succeed("reader", "umask 0; mkdir -p ../tmp/app/bus/events; ollie pub -d x ../tmp/app/bus a");
   assert.match(await subscriber.stderr.next() ?? "", TAKEN);
 });
 

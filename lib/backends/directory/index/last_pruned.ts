@@ -19,7 +19,7 @@ import {
 import { isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { isEventName, parseNameTopic } from "../../store/event_name.ts";
 import type { EventTable } from "../../store/event_table.ts";
-import { ensureSubdirectory } from "../layout.ts";
+import { ensureSubdirectory, statForUsers } from "../layout.ts";
 
 /** Maximum number of topics with a record of their own. Prune writes the file for each slice of events. */
 const MAX_TOPICS = 500;
@@ -130,7 +130,7 @@ export async function recordPruned(busPath: string, removals: readonly Removal[]
   const temporary = generateTemporaryPath(`${busPath}/tmp/pruned`);
   try {
     const text = `${JSON.stringify(records)}\n`;
-    using file = createFile(temporary, text, inheritPermissions(Deno.statSync(busPath), "file"));
+    using file = createFile(temporary, text, inheritPermissions(statForUsers(busPath), "file"));
     await file.sync();
     Deno.renameSync(temporary, `${busPath}/pruned`);
   } catch (error) {

@@ -29,6 +29,7 @@ import { isTrustedPath } from "../../../platform/files/trust.ts";
 import {
   GROUP_WRITE,
   ignorePrivateGroup,
+  isPublicDirectory,
   OTHERS_WRITE,
   STICKY_BIT,
   TEMPORARY_FILE_PREFIX,
@@ -431,10 +432,12 @@ async function checkPermissions(bus: string, account: Account | undefined): Prom
 
 function listUsers(bus: FileInfo, account: Account | undefined): User[] {
   const groups = bus.gid === null ? [] : [bus.gid];
+  // A directory such as /tmp shares no bus with its group.
+  const isShared = ((bus.mode ?? 0) >> 3 & WRITE) !== 0 && !isPublicDirectory(bus);
   const accounts = [
     ...account === undefined ? [] : [{ ...account, name: "you" }],
     { uid: bus.uid, groups, name: "the owner of the bus" },
-    ...((bus.mode ?? 0) >> 3 & WRITE) === 0 ? [] : [{ uid: null, groups, name: "the group of the bus" }],
+    ...isShared ? [{ uid: null, groups, name: "the group of the bus" }] : [],
   ];
   // The mode does not limit root. Nor does it describe a user who enters by an access control list.
   return accounts.filter((user) => user.uid !== 0 && grantsRights(user, bus, EXECUTE))

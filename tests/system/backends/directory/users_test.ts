@@ -115,6 +115,22 @@ Deno.test("a bus that root creates in the directory of a user belongs to that us
   await machine.succeed("owner", "ollie pub -d 2 a/bus; ollie pub -d 2 b");
 });
 
+Deno.test("another user can read no event of a new bus, or of its copies", async () => {
+  using machine = new Machine(0o755);
+  await machine.succeed(
+    "owner",
+    `umask 022; cd ../shared; . <(ollie completions --pub)
+    for address in $bus ./new sqlite:new.db; do
+      seq 2 | ollie pub -l --header a=hunter $address hunter; ollie_pub -d hunter $address hunter
+      ollie work -g g --drain $address -- cat; ollie prune --keep 2 $address
+    done
+    ollie backup sqlite:new.db backup.db; ollie move ./new sqlite:moved.db`,
+  );
+  const search = "set +e; grep -rl hunter $bus ../shared; find $bus ../shared -name '*hunter*'";
+  assert.notEqual((await machine.run("owner", search)).stdout, "");
+  assert.equal((await machine.run("reader", search)).stdout, "");
+});
+
 Deno.test("doctor accepts a bus in a directory that its owner has made under the umask 002", async () => {
   using machine = new Machine(0o700);
   const script = "umask 002; mkdir own; ollie pub -d 1 ./own; ollie doctor ./own || true";

@@ -154,7 +154,10 @@ Deno.test("a hub on a new directory creates work/, so that no newer version does
 
 Deno.test("a hub that may publish is not ready while it may not write work/, unlike one that may only read", async () => {
   using machine = new Machine(0o755);
-  await machine.succeed("owner", "ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*");
+  await machine.succeed(
+    "owner",
+    "mkdir -m 755 $bus/events; ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*",
+  );
   for (const [user, status] of [["owner", 503], ["reader", 200]] as const) {
     await using hub = machine.start(user, "hub -l 0 $bus");
     const response = await fetch(new URL("readyz", (await hub.listening()).replace(/^ws/, "http")));
