@@ -49,7 +49,7 @@ that a work group has not finished stay, unless you give --force. ollie doctor B
 
 The retained event of a topic (ollie pub --retain) is removed only by --keep 0, or by a byte limit after the other
 events. The latest event of a topic stays while an older one does, also if it has expired. Events dated in the future
-never cause the removal of other events.
+never cause the removal of other events. The age of an imported event counts from its arrival.
 
 For the byte limits, the size of an event is that of its payload, topic and headers, plus 256 bytes. On most disks, each
 event of a directory takes 4 KB or more. So if payloads are small, give --keep as well as --max-bytes.`,
@@ -127,13 +127,14 @@ async function explainKept(bus: RawBus, filters: readonly string[], { unfinished
 }
 
 function formatSummary(pruned: Pruned, dryRun: boolean): string {
-  const { events, bytes, orphans, ahead, unfinished, retained, latest } = pruned;
+  const { events, bytes, orphans, ahead, arrivedLater, unfinished, retained, latest } = pruned;
   const orphanClause = orphans === 0 ? "" : `, and ${pluralize(orphans, "file")} left in tmp/`;
   const formatKept = (count: number, kind: string) =>
     count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
   const size = pluralize(bytes, "byte");
   return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${size})${orphanClause}` +
     formatKept(ahead, "dated in the future") +
+    formatKept(arrivedLater, "with an older date that arrived later") +
     formatKept(unfinished, `unfinished by ${formatBlockingGroups(pruned)}`) +
     formatKept(retained, "published with --retain") +
     formatKept(latest, "needed as a topic's latest value");

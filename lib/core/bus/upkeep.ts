@@ -83,6 +83,8 @@ export interface Pruned {
   readonly orphans: number;
   /** Number of events that are dated in the future, and stay. */
   readonly ahead: number;
+  /** Number of events that are dated before `olderThanMs`, and stay because they arrived later, as in an import. */
+  readonly arrivedLater: number;
   /** Number of events beyond the limits that stay, since a work group has not finished them. */
   readonly unfinished: number;
   /** Names of those groups. If several groups hold the same events, some may be missing. */
@@ -101,6 +103,7 @@ export const NOTHING_PRUNED: Pruned = {
   bytes: 0,
   orphans: 0,
   ahead: 0,
+  arrivedLater: 0,
   unfinished: 0,
   blockingGroups: [],
   retained: 0,

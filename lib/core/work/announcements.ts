@@ -9,7 +9,8 @@ import { DIRECT_TOPIC, REPLY_PREFIX } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
 import type { GroupStatus, JobStatus } from "./work.ts";
 
-const ANNOUNCEMENT_PREFIX = "ollie.job.";
+/** The start of the topic of each announcement. */
+export const ANNOUNCEMENT_PREFIX = "ollie.job.";
 
 /** Number of bytes at the start of an announcement that hold its group, and the id, time and topic of its job. */
 const HEAD_BYTES = 2048;

@@ -5,7 +5,6 @@ import { NOTHING_PRUNED } from "../../../lib/core/bus/upkeep.ts";
 import { until } from "../../support/deadline.ts";
 
 Deno.test("retention is behind, and logs that once, after events take a store above 3 times its limit", async () => {
-  const removed = { bytes: 0, orphans: 0, ahead: 0, unfinished: 0, blockingGroups: [], retained: 0, latest: 0 };
   // The first run finds an old backlog.
   const totals = [9000, 2900, 3100, 9000, 1500];
   const [states, log]: [boolean[], string[]] = [[], []];
@@ -17,7 +16,7 @@ Deno.test("retention is behind, and logs that once, after events take a store ab
       const total = await Promise.resolve(totals.shift() ?? 1000);
       states.push(retention.isBehind);
       return {
-        removed: { ...removed, events: total - 1000 },
+        removed: { ...NOTHING_PRUNED, events: total - 1000 },
         rules: [{ rule, total, remaining: 1000 }],
         scanMs: 0,
         hasUnread: false,

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { REPLY_TO } from "../../../core/bus/request.ts";
 import { findExpiry } from "../../../core/event/headers.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
@@ -27,6 +28,10 @@ export interface EventSummary extends Pick<StreamMessage, "sequence" | "storedAt
   readonly size: number;
   /** When the event expires, in milliseconds since 1970; `Infinity` if it never does. */
   readonly expires: number;
+  /** When the event was first published. That is before `storedAt` if it was imported, copied or moved. */
+  readonly time: string;
+  /** The topic on which a request asks for its reply. */
+  readonly replyTo: string | undefined;
 }
 
 /** The totals of a range of sequences. */
@@ -160,7 +165,8 @@ export async function* readSummaries(
       const { topic, headers, via } = event;
       const length = Number(lines.findLast(([name]) => name === SIZE_HEADER)?.[1] ?? 0);
       const size = measureStoredEvent({ topic, headers, via, payload: { length } });
-      return { sequence, storedAt, topic, size, expires: findExpiry(event) ?? Infinity };
+      const [time, expires] = [event.originalTime ?? event.time, findExpiry(event) ?? Infinity];
+      return { sequence, storedAt, topic, size, expires, time, replyTo: headers?.[REPLY_TO] };
     });
   }
 }

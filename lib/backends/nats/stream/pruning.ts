@@ -9,9 +9,10 @@
  * @module
  */
 import { NOTHING_PRUNED } from "../../../core/bus/upkeep.ts";
-import { isExpired } from "../../../core/event/headers.ts";
+import { hasPassed, isExpired } from "../../../core/event/headers.ts";
+import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { compileFilter } from "../../../core/filter/filter.ts";
-import { realTime } from "../../../platform/time/clock.ts";
+import { parseEpochMs, realTime } from "../../../platform/time/clock.ts";
 import { formatExceededLimit, type FullQuota } from "../../store/retention/full_rules.ts";
 import { type PruneRun, recordUnfinished, type RuleRun, type RunOptions } from "../../store/retention/pruning.ts";
 import { exceedsLimits, hasLimit, type Rule } from "../../store/retention/rules.ts";
@@ -55,6 +56,11 @@ export class StreamPruning implements PruneRun, CountingRun {
   readonly #records: JobRecords | undefined;
   /** The expired events that a dry run has reported, by their sequences. */
   readonly #reported = new Set<number>();
+  /** The sequences of each rule's events that are too old by their dates, but not by their arrivals. */
+  readonly #arrivedLater = new Map<Rule, number[]>();
+  /** The topics on which the erased requests have asked for their replies. */
+  readonly #replyTopics = new Set<string>();
+  #lastSeenSequence = 0;
   #holds: { readonly value: GroupHolds; readonly loadedAt: number } | undefined;
   #readCount = 0;
 
@@ -77,6 +83,7 @@ export class StreamPruning implements PruneRun, CountingRun {
     await this.#removeExpired(this.now, state.first);
     const expiredCount = this.removed.events;
     for (const rule of this.#counts.rules.filter(hasLimit)) await this.#applyRule(rule, state.last);
+    if (this.#replyTopics.size > 0) await this.#eraseReplies();
     // The limits may have removed the events that an expired one has hidden.
     if (this.removed.events > expiredCount && !dryRun && !isQuick) {
       await this.#removeExpired(this.now + SWEEP_RETRY_MS, (await this.stream.fetchState()).first);
@@ -87,7 +94,23 @@ export class StreamPruning implements PruneRun, CountingRun {
     const { signal, onProgress } = this.#options;
     for await (const events of readSummaries(this.stream, this.stream.toFilterSubjects([">"]), range, signal)) {
       onProgress?.({ phase: "looking", done: this.#readCount += events.length, total: undefined });
+      if (!this.#options.isQuick) this.#recordArrivals(events);
       yield events.filter(({ sequence }) => !this.#reported.has(sequence));
+    }
+  }
+
+  /** Records the events that only their arrival saves from a limit of age. A run may read an event several times. */
+  #recordArrivals(events: readonly EventSummary[]): void {
+    for (const { sequence, topic, time, storedAt, expires } of events) {
+      if (sequence <= this.#lastSeenSequence) continue;
+      this.#lastSeenSequence = sequence;
+      const rule = this.#counts.findRule(topic);
+      if (rule?.olderThanMs === undefined || expires <= this.now) continue;
+      const cutoff = this.now - rule.olderThanMs;
+      if (Number(storedAt) / 1e6 < cutoff || parseEpochMs(time) >= cutoff) continue;
+      const sequences = this.#arrivedLater.get(rule) ?? [];
+      this.#arrivedLater.set(rule, sequences);
+      sequences.push(sequence);
     }
   }
 
@@ -171,6 +194,8 @@ export class StreamPruning implements PruneRun, CountingRun {
     }
 
     if (rule.isErasure) await this.#eraseJobs(isOfRule, last);
+    const lastExcess = boundary?.until ?? 0;
+    this.removed.arrivedLater += this.#arrivedLater.get(rule)?.filter((sequence) => sequence > lastExcess).length ?? 0;
 
     const remaining = this.#counts.sum(rule);
     const total = remaining.events + this.removed.events - before.events;
@@ -224,16 +249,39 @@ export class StreamPruning implements PruneRun, CountingRun {
     return { chunk, events, until: lastExcess?.sequence ?? chunk.after };
   }
 
-  /** Drops the records and copies of some jobs. Without `force`, archived jobs stay like other unfinished ones. */
+  /**
+   * Drops the records of some jobs, with the reasons of their failures and their copies. Without `force`, unfinished
+   * jobs stay, as archived ones do.
+   */
   async #eraseJobs(matches: (topic: string) => boolean, until: number): Promise<void> {
     const { force, dryRun } = this.#options;
     for (const group of (await this.#loadHolds())?.ownGroups ?? []) {
-      for (const { id, topic, archived } of await this.#records?.list(group) ?? []) {
+      for (const { id, topic, archived, expires } of await this.#records?.list(group) ?? []) {
         const { sequence } = parseEventId(id);
         if (sequence > until || !matches(topic)) continue;
-        if (force && !dryRun) await this.#records?.removeWithCopy(group, sequence);
-        if (!force && archived) recordUnfinished(this.removed, group, 1);
+        if (!force && archived && !hasPassed(expires)) recordUnfinished(this.removed, group, 1);
+        else if (!dryRun && (force || await fetchStoredEvent(this.stream, { seq: sequence }) === undefined)) {
+          await this.#records?.removeWithCopy(group, sequence);
+        }
       }
+    }
+  }
+
+  /** Removes the replies to the erased requests, which have the output of their jobs or the reasons of failures. */
+  async #eraseReplies(): Promise<void> {
+    const { stream } = this;
+    const { force, signal } = this.#options;
+    const range = { after: 0, until: (await stream.fetchState()).last };
+    for await (const events of readSummaries(stream, stream.toFilterSubjects([`${REPLY_PREFIX}>`]), range, signal)) {
+      const holds = force ? undefined : await this.#loadHolds();
+      const replies = events.filter((event) => {
+        const isCounted = this.#reported.has(event.sequence) || this.#counts.findRule(event.topic)?.isErasure;
+        if (isCounted || !this.#replyTopics.has(event.topic)) return false;
+        const holder = holds?.findHolder(event);
+        if (holder !== undefined) recordUnfinished(this.removed, holder, 1);
+        return holder === undefined;
+      });
+      await this.#remove(replies, (events) => this.#deleteEach(events));
     }
   }
 
@@ -312,7 +360,10 @@ export class StreamPruning implements PruneRun, CountingRun {
     const holds = dryRun ? undefined : await this.#loadHolds();
     const removed = dryRun ? events : await remove(events);
     this.removed.events += removed.length;
-    for (const { size } of removed) this.removed.bytes += size;
+    for (const { size, topic, replyTo } of removed) {
+      this.removed.bytes += size;
+      if (replyTo !== undefined && this.#counts.findRule(topic)?.isErasure) this.#replyTopics.add(replyTo);
+    }
     await holds?.countExpired(removed.filter(({ expires }) => expires <= this.now));
     onProgress?.({ phase: "removing", done: this.removed.events, total: undefined });
   }

@@ -18,6 +18,14 @@ const BATCH = { rows: 1024, bytes: 2 * 1024 * 1024 } as const;
 /** Number of rows on each side of a range that are rewritten with it. A row moves only to a neighbouring page. */
 const MARGIN_ROWS = 256;
 
+/** The tables that can have removed bytes, each with an expression for the size of a row. */
+const ROW_SIZES = {
+  log: "length(payload)",
+  schedules: "length(payload)",
+  outbox: "length(payload)",
+  jobs: "(SELECT sum(length(text)) FROM attempts WHERE job = jobs.number)",
+} as const;
+
 /** The first and the last rowid of some rows. */
 export type RowRange = readonly [first: number, last: number];
 
@@ -28,21 +36,32 @@ export const ALL_ROWS: RowRange = [0, Number.MAX_SAFE_INTEGER];
  * Deletes the rows in and around a range and inserts them again, so that SQLite frees and overwrites their pages.
  * Yields the changes, each of which needs its own transaction.
  */
-export function* rewriteRows(sql: Sqlite, table: "log" | "schedules", [first, last]: RowRange): Generator<() => void> {
+export function* rewriteRows(
+  sql: Sqlite,
+  table: keyof typeof ROW_SIZES,
+  [first, last]: RowRange,
+): Generator<() => void> {
   const selectIds = `SELECT rowid AS number FROM ${table}`;
   const start = sql.getNumber(`${selectIds} WHERE rowid < ? ORDER BY rowid DESC LIMIT 1 OFFSET ?`, first, MARGIN_ROWS);
   const end = sql.getNumber(`${selectIds} WHERE rowid > ? ORDER BY rowid LIMIT 1 OFFSET ?`, last, MARGIN_ROWS) ??
     sql.getNumber(`SELECT max(rowid) AS number FROM ${table}`) ?? -1;
-  const select = `SELECT rowid, ifnull(length(payload), 0) FROM ${table}
+  const select = `SELECT rowid, ifnull(${ROW_SIZES[table]}, 0) FROM ${table}
     WHERE rowid BETWEEN ? AND ? ORDER BY rowid LIMIT ${BATCH.rows}`;
   for (let next = start ?? 0; next <= end;) {
     const rows = sql.allArrays<[number, number]>(select, next, end);
     let bytes = 0;
     const [batchEnd] = rows.find(([, size]) => (bytes += size) > BATCH.bytes) ?? rows.at(-1) ?? [end];
-    const batch = `FROM ${table} WHERE rowid BETWEEN ${next} AND ${batchEnd}`;
-    yield () =>
-      sql.exec(`CREATE TEMP TABLE batch AS SELECT * ${batch}; DELETE ${batch};
-        INSERT INTO ${table} SELECT * FROM temp.batch; DROP TABLE temp.batch`);
+    const batch = `BETWEEN ${next} AND ${batchEnd}`;
+    const rewrite = formatRewrite(table, `rowid ${batch}`);
+    // The deletion of a job would take its attempts along.
+    yield () => sql.exec(table === "jobs" ? formatRewrite("attempts", `job ${batch}`, rewrite) : rewrite);
     next = batchEnd + 1;
   }
+}
+
+/** @param meanwhile statements that run while the rows are deleted */
+function formatRewrite(table: string, condition: string, meanwhile = ""): string {
+  const [rows, copy] = [`FROM ${table} WHERE ${condition}`, `temp.copy_of_${table}`];
+  return `CREATE TABLE ${copy} AS SELECT * ${rows}; DELETE ${rows}; ${meanwhile}
+    INSERT INTO ${table} SELECT * FROM ${copy}; DROP TABLE ${copy};`;
 }

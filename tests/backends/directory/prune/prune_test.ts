@@ -45,7 +45,7 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
       const past = new Date(Date.now() - 1000);
       for (const name of all) Deno.utimeSync(`${directory.path}/events/${name}`, past, past);
     }
-    const kept = { ahead: 0, unfinished: 0, blockingGroups: [], retained: 0, latest: 0 };
+    const kept = { ahead: 0, arrivedLater: 0, unfinished: 0, blockingGroups: [], retained: 0, latest: 0 };
     const expected = { events: 5 - stay, bytes: size * (5 - stay), orphans: 0, ...kept };
     assert.deepEqual(
       await pruneDirectory(directory.path, { ...limits, dryRun: true }),

@@ -56,6 +56,89 @@ for (
     assert.deepEqual([await findFiles("hunter", directory), await readTexts(bus)], ["", ["kept"]]);
   });
 
+  test("--keep 0 erases the output of jobs and the reasons of their failures", async (bus, address, directory) => {
+    for (const user of ["ann", "bob"]) await bus.publish(`user:${user}`, `${user}-secret`);
+    const script = 'text=$(cat); echo "charging $text"; echo "refused $text" >&2; [ "$OLLIE_ATTEMPT" = 2 ]';
+    await ollie(["work", "-g", "g", "--backoff", "1ms", "--drain", address, "--", "sh", "-c", script]);
+    const jobs = await bus.groups?.jobs("g", ["done"]) ?? [];
+    await succeed(...ERASE, "--dry-run", address);
+    assert.match(JSON.stringify(await bus.groups?.job?.("g", jobs[0].id)), /charging ann-secret/);
+    await succeed(...ERASE, address);
+    assert.equal(await findFiles("ann-secret", directory), "");
+    const [ann, bob] = await Promise.all(jobs.map(({ id }) => bus.groups?.job?.("g", id)));
+    assert.deepEqual(ann?.attempts.map(({ status }) => status), ["failed", "done"]);
+    assert.match(JSON.stringify(bob), /refused bob-secret.*charging bob-secret/);
+  });
+
+  test("an erasure leaves no copy of the output that has moved between pages", async (bus, _address, directory) => {
+    let seed = 1;
+    const pick = (count: number) => (seed = seed * 48271 % 0x7fff_ffff) % count;
+    await Promise.all(Array.from({ length: 2500 }, () => bus.publish(`t${pick(5)}`, "")));
+    {
+      await using jobs = bus.work("g", ">", { history: 2000 });
+      for (let count = 0; count < 2500; count++) {
+        const job = await takeJob(jobs);
+        const secret = `hunter${job.topic}x`;
+        job.log(secret.repeat(1 + pick(pick(40) === 0 ? 1000 : 30)));
+        await (pick(3) === 0 ? job.fail(secret.repeat(1 + pick(9))) : job.ack());
+      }
+    }
+    for (const filter of ["t0", "t1", "t2", "t3"]) {
+      const { unerasedReason } = await bus.prune({ filter, keep: 0, force: true });
+      assert.deepEqual([unerasedReason, await findFiles(`hunter${filter}x`, directory)], [undefined, ""]);
+    }
+  });
+
+  test("an erasure keeps the reason of a dead job as long as its event", async (bus, _address, directory) => {
+    await bus.publish("user:ann", "");
+    await using jobs = bus.work("g");
+    await (await takeJob(jobs)).fail("hunter");
+    await bus.prune({ filter: "user:ann", keep: 0 });
+    assert.deepEqual((await bus.groups?.jobs("g", ["dead"]))?.map(({ reason }) => reason), ["hunter"]);
+    await bus.prune({ filter: "user:ann", keep: 0, force: true });
+    assert.equal(await findFiles("hunter", directory), "");
+  });
+
+  test("an erasure removes the announcements of failures, and the output of their jobs", async (bus, _, directory) => {
+    for (const user of ["ann", "bob"]) await bus.publish(`user:${user}`, `${user}-secret`);
+    await using jobs = bus.work("g", "user:*", { announce: true });
+    await using alerts = bus.work("alert", "ollie.job.g.dead");
+    for (let count = 0; count < 2; count++) {
+      const job = await takeJob(jobs);
+      await job.fail(job.text());
+      const alert = await takeJob(alerts);
+      alert.log(alert.text());
+      await alert.ack();
+    }
+    for (const dryRun of [true, false]) {
+      assert.equal((await bus.prune({ filter: "user:ann", keep: 0, force: true, dryRun })).events, 2);
+    }
+    assert.equal(await findFiles("ann-secret", directory), "");
+    assert.match((await readTexts(bus)).join(), /"reason":"bob-secret"/);
+  });
+
+  test("an erasure removes the replies to its requests", async (bus, address, directory) => {
+    for (const user of ["ann", "bob"]) {
+      await bus.publish(`user:${user}`, `${user}-secret`, { headers: { "reply-to": `reply.${user}` } });
+    }
+    await ollie(["work", "-g", "g", "-e", "user:*", "--reply", "--drain", address, "--", "cat"]);
+    assert.match(await succeed(...ERASE, address), /^removed 2 events/);
+    assert.equal(await findFiles("ann-secret", directory), "");
+    assert.deepEqual(await readTexts(bus), ["bob-secret", "bob-secret"]);
+  });
+
+  test("--keep 0 --force fails until a running job has ended", async (bus, address, directory) => {
+    await bus.publish("user:ann", "");
+    await using jobs = bus.work("g");
+    const job = await takeJob(jobs);
+    const { code, stderr } = await ollie([...ERASE, "--force", address]);
+    assert.equal(code, 1);
+    assert.match(stderr, /is still running, and may print more/);
+    await job.fail("hunter");
+    await succeed(...ERASE, address);
+    assert.equal(await findFiles("hunter", directory), "");
+  });
+
   test("a backslash erases a topic that looks like a pattern", async (bus, address) => {
     for (const topic of ["file:a*", "file:b*", "file:ab"]) await bus.publish(topic, topic);
     await bus.prune({ filter: "\\file:a*", keep: 0 });

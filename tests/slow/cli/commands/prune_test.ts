@@ -31,6 +31,21 @@ Deno.test("ollie prune prints one line with what it has removed, or would remove
   );
 });
 
+Deno.test("ollie prune --older-than counts the older events that stay because they arrived later", async () => {
+  using directory = temporaryDirectory();
+  const stdin = ["a", "a", "b"].map((topic, at) =>
+    `{"time":"2020-01-0${at + 1}T00:00:00Z","topic":"${topic}","payload":""}\n`
+  );
+  for (const address of [`${directory.path}/bus`, `sqlite:${directory.path}/bus.db`]) {
+    await ollie(["pub", "--json", address], { stdin: `${stdin.join("")}{"topic":"a","payload":""}\n` });
+    const prune = async (...args: string[]) => (await ollie(["prune", "--older-than", "30d", ...args, address])).stdout;
+    const kept = "with an older date that arrived later";
+    assert.equal(await prune("--dry-run"), `would remove 0 events (0 bytes); 3 events ${kept} stay\n`);
+    assert.equal(await prune("-e", "b"), `removed 0 events (0 bytes); 1 event ${kept} stays\n`);
+    assert.match(await prune("--keep", "3"), new RegExp(`^removed 1 event .*; 2 events ${kept} stay\n`));
+  }
+});
+
 Deno.test("ollie prune --keep-latest keeps the last event of each topic", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;

@@ -1,0 +1,116 @@
+/**
+ * Finds the bytes that the jobs of erased events have left: their output and the reasons of their failures. These are in
+ * the tables of the work groups, and in two kinds of events: replies and announcements.
+ *
+ * @module
+ */
+import { REPLY_TO } from "../../../core/bus/request.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
+import { decodeTopic, REPLY_PREFIX } from "../../../core/event/topic.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
+import { ANNOUNCEMENT_PREFIX, isAnnouncement } from "../../../core/work/announcements.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { EventTable, Row } from "../event_table.ts";
+import type { Steps } from "../steps.ts";
+import { searchPage } from "../table_pages.ts";
+import { RESTART_REASON } from "../work/job_tables.ts";
+import { ALL_ROWS, rewriteRows } from "./erasure.ts";
+import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
+
+/** A page of jobs, each with whether it has anything to erase. */
+const SELECT_JOBS = `SELECT number, id, topic, worker NOT NULL,
+    reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
+  FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
+
+type ListedJob = [number: number, id: string, topic: string, isRunning: number, hasTraces: number];
+
+/** The traces of the jobs of one erasure. */
+export class JobTraces {
+  readonly #rules: readonly { readonly isErasure?: boolean; readonly matches: (topic: string) => boolean }[];
+  /** The ids of the announcements that are erased. The jobs of these have traces, too. */
+  readonly #announcements = new Set<string>();
+  /** The topics on which the erased requests have asked for their replies. */
+  readonly #replyTopics = new Set<string>();
+
+  constructor(rules: readonly Rule[]) {
+    this.#rules = rules.map(({ filters, isErasure }) => ({ isErasure, matches: compileFilters(filters) }));
+  }
+
+  /** Whether the first rule that matches a topic erases it. */
+  erases(topic: string): boolean {
+    return this.#rules.find(({ matches }) => matches(topic))?.isErasure === true;
+  }
+
+  /** Records an erased event. Only its header links a request to its reply. */
+  addErased(headers: RawEvent["headers"]): void {
+    if (headers?.[REPLY_TO] !== undefined) this.#replyTopics.add(headers[REPLY_TO]);
+  }
+
+  /**
+   * Finds the replies to erased requests, and the announcements that quote why a job of an erased event has failed.
+   *
+   * @param load returns the event of a row; `undefined` if it is gone
+   */
+  *findEvents(table: EventTable, load: (row: Row) => RawEvent | undefined): Steps<Row[]> {
+    const filters = [`${ANNOUNCEMENT_PREFIX}>`, ...this.#replyTopics.size > 0 ? [`${REPLY_PREFIX}>`] : []];
+    const query = { filters, upTo: table.head().seq, removedAfter: Number.MAX_SAFE_INTEGER, limit: PRUNE_BATCH_SIZE };
+    const found: Row[] = [];
+    for (
+      let rows: Row[] = [];
+      (rows = yield* searchPage(table, "afterSeq", rows.at(-1)?.seq ?? 0, query)).length > 0;
+    ) {
+      for (const row of rows) {
+        const { id, topic = "" } = row;
+        if (this.erases(topic)) continue;
+        if (isAnnouncement(topic) && this.#quotesErasedJob(load(row)?.text())) this.#announcements.add(id);
+        if (this.#announcements.has(id) || this.#replyTopics.has(topic)) found.push(row);
+      }
+      yield;
+    }
+    return found;
+  }
+
+  #quotesErasedJob(announcement = ""): boolean {
+    // Any publisher can use such a topic.
+    const { id, topic, reason } = tryOrUndefined(() => JSON.parse(announcement)) ?? {};
+    return reason !== undefined && typeof topic === "string" && (this.erases(topic) || this.#announcements.has(id));
+  }
+
+  /**
+   * Erases the output and the reasons of the jobs whose events are gone. Yields the changes, each of which needs its own
+   * transaction.
+   *
+   * @param sql the database of the work groups
+   * @throws {Error} At the end, if such a job is still running, and so may print more.
+   */
+  *eraseRecords(sql: Sqlite, isStored: (id: string) => boolean): Generator<() => void> {
+    // A removed announcement no longer shows which job it was about.
+    const isAffected = (topic: string) => this.erases(topic) || isAnnouncement(topic);
+    let runningId: string | undefined;
+    for (let page: ListedJob[] = []; (page = sql.allArrays(SELECT_JOBS, page.at(-1)?.[0] ?? 0)).length > 0;) {
+      const jobs = page.filter(([, id, topic, isRunning, hasTraces]) =>
+        (isRunning || hasTraces) && isAffected(decodeTopic(topic)) && !isStored(id)
+      );
+      runningId ??= jobs.find(([, , , isRunning]) => isRunning)?.[1];
+      yield () => jobs.forEach(([number]) => clearJob(sql, number));
+    }
+    yield () => {
+      for (const [id, payload] of sql.allArrays<[string, string]>("SELECT id, payload FROM outbox")) {
+        if (!this.#quotesErasedJob(payload)) continue;
+        sql.run("UPDATE outbox SET payload = json_remove(payload, '$.reason') WHERE id = ?", id);
+      }
+    };
+    yield* rewriteRows(sql, "jobs", ALL_ROWS);
+    yield* rewriteRows(sql, "outbox", ALL_ROWS);
+    if (runningId === undefined) return;
+    throw new Error(
+      `the job ${runningId} is still running, and may print more; let it end or run ollie jobs cancel, and erase again`,
+    );
+  }
+}
+
+function clearJob(sql: Sqlite, number: number): void {
+  sql.run("UPDATE jobs SET reason = '' WHERE number = ? AND reason != ?", number, RESTART_REASON);
+  sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
+}
