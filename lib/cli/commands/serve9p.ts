@@ -45,8 +45,9 @@ const options = {
 export const command: Command = {
   name: "serve9p",
   operands: [SERVED_BUS_OPERAND],
-  description: `Serve a bus as files, over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. Without BUS or
-$OLLIE_BUS, it serves mem:, a bus in memory that is lost at exit. It creates a missing directory, SQLite bus or stream.
+  description: `Serve a bus as files, over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. It creates a
+missing directory, SQLite bus or stream. Without BUS or $OLLIE_BUS, it serves a bus in memory, and refuses delayed
+events, recurring events and work groups. With mem:, it accepts them, and keeps them until it exits.
 
 To subscribe, read the file event or event.json. To receive only some topics, first write a filter into the open file.
 To publish, write lines of TOPIC PAYLOAD into pub, or lines of {"topic": TOPIC, "payload": PAYLOAD} into pub.json. After

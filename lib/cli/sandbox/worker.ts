@@ -41,6 +41,8 @@ export interface StartMessage<Settings> {
 export interface ServedBus {
   /** The address of the bus. */
   readonly address: string;
+  /** Whether the operator has named no bus. */
+  readonly isDefault?: boolean;
   /** Options that are not in the address. */
   readonly options: RawBusOptions;
   /** The retention limits that the server enforces on the bus. */
@@ -147,12 +149,13 @@ function watchPinnedDirectory(path: string, onFailure: (error: Error) => void): 
 }
 
 async function openServedBus(
-  { address, options, retention, sync }: ServedBus,
+  { address, isDefault, options, retention, sync }: ServedBus,
   resources: AsyncDisposableStack,
   log: (message: string) => void,
   onFailure: (error: Error) => void,
 ): Promise<RawBus> {
   // The worker may read no modules. Deno loads those with literal specifiers in advance.
+  if (isDefault) return resources.use(new (await import("../server/default_bus.ts")).DefaultBus());
   if (findBackend(address).name === "nats") await import("../../backends/nats/mod.ts");
   if (findBackend(address).name === "redis") await import("../../backends/redis/mod.ts");
   const policy = retention.length > 0 ? { rules: retention } : options.retention;
