@@ -246,10 +246,12 @@ export const CHECK_WEBHOOK = {
   path: PUBLISH.path,
   tag: "events",
   summary: "Check a webhook's URL, without publishing",
-  description: "Some senders save a URL only if `GET` or `HEAD` gets 200. The hub checks neither token nor topic.",
+  description: "Some senders save a URL only if `GET` or `HEAD` gets 200. A `GET` counts as such a check if it " +
+    "has `token=` or Basic authentication, and no header of a webhook. The hub checks neither token nor topic.",
   security: "none",
   params: TOPIC_PATH,
   responses: { 200: { description: "A reminder to use `POST`.", content: TEXT_CONTENT } },
+  errors: { 405: "The request is not a check. A redirect may have turned a `POST` into it." },
 } satisfies Operation;
 
 /** Maximum number of events in a batch. It bounds the response. */

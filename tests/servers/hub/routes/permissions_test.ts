@@ -31,7 +31,7 @@ const SECTIONS: Section[] = [{
     GET /openapi.json  | 200 | 200 | 200 | 200        | 200
     GET /healthz       | 200 | 200 | 200 | 200        | 200
     GET /readyz        | 200 | 200 | 200 | 200        | 200
-    GET /pub/{topic}   | 200 | 200 | 200 | 200        | 200
+    GET /pub/{topic}   | 405 | 405 | 405 | 405        | 405
     DELETE /login      | 204 | 204 | 204 | 204        | 204
     POST /login        | 401 | 204 | 401 | 204 cookie | 204 cookie
     GET /access        | 401 | 200 | 401 | 200 shows  | 200 shows`,

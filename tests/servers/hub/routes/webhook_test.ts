@@ -112,7 +112,7 @@ Deno.test("a page is not asked for a password, and the one that it sends for a p
 for (const transport of ["deno", "ws"] as const) {
   Deno.test(`a check of a URL gets the same 200 for any token and topic, on ${transport}`, async () => {
     await using hub = await served(transport);
-    const targets = [PLAIN, GITHUB, "/pub/hook.a", "/pub/hook.a?token=unknown", "/pub/a..b?token=all-t0ken&due=never"];
+    const targets = [PLAIN, GITHUB, "/pub/hook.a?token=unknown", "/pub/a..b?token=all-t0ken&due=never"];
     for (const [method, text] of [["GET", "nothing was published; use POST\n"], ["HEAD", ""]]) {
       for (const target of targets) {
         for (const headers of [{}, basic("any:plain+t0ken"), basic("any:unknown")]) {
@@ -122,6 +122,33 @@ for (const transport of ["deno", "ws"] as const) {
       }
     }
     assert.deepEqual([await hub.stored(), hub.logged], [[], []]);
+  });
+
+  Deno.test(`a POST that a redirect has turned into a GET fails, on ${transport}`, async () => {
+    await using hub = await served(transport);
+    await using front = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
+      const { pathname, search } = new URL(request.url);
+      return Response.redirect(hub.hub.url + pathname + search, 301);
+    });
+    const requests = [["/pub/hook.a", {}], ["/pub", {}], ["/pub/", {}], [GITHUB, {
+      "x-github-event": "push",
+    }]] as const;
+    for (const [target, headers] of requests) {
+      const response = await fetch(`http://127.0.0.1:${front.addr.port}${target}`, {
+        method: "POST",
+        headers,
+        body: "1",
+      });
+      assert.match(`${response.status} ${await response.text()}`, /^405 .*POST/, target);
+    }
+    const get = async (init: RequestInit) => {
+      const response = await fetch(`${hub.hub.url}/pub/hook.a`, init);
+      await response.body?.cancel();
+      return response.status;
+    };
+    assert.equal(await get({ headers: { authorization: "Bearer all-t0ken" } }), 405);
+    assert.equal(await get({ headers: basic("any:plain+t0ken") }), 200);
+    assert.equal(await get({ method: "HEAD" }), 200);
   });
 
   Deno.test(`no log, response, metric or event has a token or a secret, on ${transport}`, async () => {
