@@ -185,7 +185,8 @@ const TAKE_QUERY = v.strictObject({
     "no",
   ),
   rate: describeWorkOption("rate", "Maximum attempts in a duration, or `none`.", "10/s", "5/30s"),
-  limit: describeWorkOption("limit", "Maximum jobs that run at once, or `none`.", "4"),
+  // On the other routes, `limit` is a number of results.
+  "group-limit": describeWorkOption("limit", "Maximum jobs that all workers run at once, or `none`.", "4"),
   "limit-per-id": describeWorkOption("limitPerId", "Maximum jobs of one id that run at once, or `none`.", "3"),
   coalesce: describeWorkOption(
     "coalesce",
@@ -230,8 +231,8 @@ export const TAKE_JOB = {
   summary: "Wait for a job, and lease it",
   description: "Creates the group if it is missing. If the client has not answered when the lease ends, the attempt " +
     "has failed. The bus stores the lease, so it outlives a restart, and each hub of the bus accepts its token.\n\n" +
-    "`order`, `rate`, `limit`, `limit-per-id`, `coalesce`, `announce` and `history` change the whole group, and " +
-    "stay until a worker changes them again.",
+    "`order`, `rate`, `group-limit`, `limit-per-id`, `coalesce`, `announce` and `history` change the whole group, " +
+    "and stay until a worker changes them again.",
   query: TAKE_QUERY,
   responses: {
     200: {

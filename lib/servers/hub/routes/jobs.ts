@@ -65,8 +65,8 @@ export class HttpJobs {
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
     const { request, group, bus, visitor, responses } = context;
     const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
-    const { backoff: backoffMs, grace: graceMs, "limit-per-id": limitPerId, ...options } = fields;
-    const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limitPerId } };
+    const { backoff: backoffMs, grace: graceMs, "group-limit": limit, "limit-per-id": limitPerId, ...options } = fields;
+    const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limit, limitPerId } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= this.#maxLeases) {
       throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");

@@ -36,6 +36,16 @@ Deno.test("POST waits for a job and returns its payload and headers", async () =
   assert.deepEqual(await hub.ask("DELETE", `/g/${job}`).then(({ status }) => status), 404);
 });
 
+Deno.test("group-limit= sets the limit of a group, and limit= is refused", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "red");
+  const { status, text } = await hub.ask("POST", "/g?limit=1");
+  assert.match(`${status} ${text}`, /^400 unknown parameter "limit"; .* group-limit=/);
+  assert.equal((await hub.bus.groups.list())[0].limit, undefined);
+  assert.equal((await hub.ask("POST", "/g?group-limit=2")).text, "red");
+  assert.equal((await hub.bus.groups.list())[0].limit, 2);
+});
+
 Deno.test("POST returns a job as a line of JSON on request", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g", '{"n":1.0}');
@@ -302,7 +312,7 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
       ["POST", "/g?wait=0", 400, /wait= takes a number of seconds from 1 to 300/],
       ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],
       ["GET", "/g?state=old", 400, /state= takes waiting, running, retrying, dead/],
-      ["POST", "/g?limit=0", 400, /limit= takes a whole number from 1, or none, not "0"/],
+      ["POST", "/g?group-limit=0", 400, /group-limit= takes a whole number from 1, or none, not "0"/],
       ["GET", "/g/job", 400, /add \?id=ID/],
       ["GET", "/none/job?id=1", 409, /there is no work group "none"/],
       ["POST", "/g/cancel", 400, /no job to cancel: send the ids of jobs, one a line$/m],

@@ -26,7 +26,8 @@ Deno.test("the document describes each parameter, including all options of a wor
     [],
   );
   const names = operations.find(({ operationId }) => operationId === "takeJob")?.parameters?.map(({ name }) => name);
-  assert.deepEqual(OPTION_NAMES.filter((name) => !names?.includes(name)), []);
+  const options = OPTION_NAMES.map((name) => name === "limit" ? "group-limit" : name);
+  assert.deepEqual(options.filter((name) => !names?.includes(name)), []);
 });
 
 Deno.test("each text that a hub sends declares its charset", async () => {
