@@ -7,6 +7,7 @@
  */
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { base64url, createLocalJWKSet, type JSONWebKeySet, type JWK } from "./jose.ts";
+import { hasObviousVariable } from "./placeholders.ts";
 import { TokensError } from "./tokens.ts";
 
 /** A secret that the hub shares with the issuer of tokens. */
@@ -43,7 +44,11 @@ export function parseSecret(text: string): SharedSecret {
   if (text.includes("\ufffd")) {
     throw new TokensError("cannot use the secret: it is not text; create one with openssl rand -hex 32");
   }
-  return createSecret("the secret", new TextEncoder().encode(text.replace(/[\r\n]+$/, "")));
+  const secret = text.replace(/[\r\n]+$/, "");
+  if (hasObviousVariable(secret)) {
+    throw new TokensError("cannot use the secret: it has an unexpanded variable; create one with openssl rand -hex 32");
+  }
+  return createSecret("the secret", new TextEncoder().encode(secret));
 }
 
 function createSecret(label: string, bytes: Uint8Array, declared?: string): SharedSecret {

@@ -280,3 +280,11 @@ Deno.test("a key that cannot verify tokens is refused when it is read", async ()
   const keys = [createRsaKey(256), edwards, { ...createRsaKey(256), use: "enc", alg: "RSA-OAEP" }];
   assert.equal((await parseKeySet(JSON.stringify({ keys }))).publicKeys.length, 2);
 });
+
+Deno.test("a secret with an unexpanded variable is refused, but not a random one with a dollar sign", () => {
+  const prefix = "the-signing-secret-of-production-";
+  for (const variable of ["$SECRET", "${secret}", "$(cat secret)", "%SECRET%", "{{ secret }}"]) {
+    assert.throws(() => parseSecret(`${prefix}${variable}\n`), /unexpanded variable/, variable);
+  }
+  assert.equal(parseSecret("k3$x9%a!(b$Qz=w%r8#^d2@m_5+f-7&u").bytes.length, 32);
+});

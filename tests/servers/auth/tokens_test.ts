@@ -89,12 +89,22 @@ Deno.test("a token file reports an invalid name of a group as the error of its l
 });
 
 Deno.test("a token file refuses an unexpanded variable as a token or a secret", async () => {
-  for (const variable of ["$TOKEN", "${TOKEN}", "$my_token2", "${TOKEN:-x}"]) {
+  for (
+    const variable of ["$TOKEN", "${TOKEN}", "$my_token2", "${TOKEN:-x}", "prod-$TOKEN", "$token.v2", "a$1", "a$(b)"]
+  ) {
     for (const line of [`${variable} ann all`, `s3cret ann pub=a secret=${variable}`]) {
       await assert.rejects(Tokens.parse(line), { name: "TokensError", message: /^line 1: .*unexpanded variable/ });
     }
   }
-  assert.equal((await Tokens.parse("pa$$word ann all\n$2b$x bob pub=a secret=%24KEY")).size, 2);
+  for (const token of ["%TOKEN%", "prod-%token%-2", "prod-!TOKEN!", "prod-`token`"]) {
+    await assert.rejects(Tokens.parse(`${token} ann all`), { message: /^line 1: .*unexpanded variable/ });
+  }
+});
+
+Deno.test("a token file takes the hash of a token that looks like a variable, and other punctuation", async () => {
+  const tokens = await Tokens.parse(`sha256:${hashToken("pa$$word")} ann all\n5%-a!$ bob pub=a secret=%24KEY%C3%A9!a!`);
+  assert.equal((await tokens.authenticate("pa$$word"))?.name, "ann");
+  assert.deepEqual((await tokens.authenticate("5%-a!$"))?.name, "bob");
 });
 
 Deno.test("a token file refuses a list of filters, also after an id", async () => {

@@ -131,3 +131,12 @@ Deno.test("a secret from a file signs webhooks, and is neither listed nor writte
   Deno.chmodSync(file, 0o644);
   assert.match((await add()).stderr, /cannot add a secret: all users can read the file; run chmod o-r /);
 });
+
+Deno.test("ollie token add refuses a secret with an unexpanded variable", async () => {
+  using directory = temporaryDirectory();
+  const [file, secretFile] = [`${directory.path}/tokens`, `${directory.path}/secret`];
+  Deno.writeTextFileSync(secretFile, "prod-$SECRET\n");
+  const { code, stderr } = await callOllie(["token", "add", file, "ci", "--pub", "push", "--secret-file", secretFile]);
+  assert.equal(code, 1);
+  assert.match(stderr, /it has an unexpanded variable/);
+});
