@@ -90,6 +90,17 @@ class HubApi {
   }
 }
 
+/**
+ * Checks `/readyz` of a hub. A server without that route passes.
+ *
+ * @throws {BusError} If the hub reports that it is not ready.
+ */
+export async function checkHubReady(transport: Transport): Promise<void> {
+  // A ping reports a hub that cannot be reached.
+  const response = await transport.request?.("GET", "readyz").catch(() => undefined);
+  if (response?.status === 503) throw new BusError("unavailable", formatHttpRefusal(response));
+}
+
 /** Number of ids in a request. A hub limits the size of its body, and must answer before the timeout. */
 const MAX_IDS_PER_REQUEST = 1000;
 

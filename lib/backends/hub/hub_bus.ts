@@ -18,7 +18,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { BufferedSubscription } from "./buffered_subscription.ts";
-import { HubDelayedEvents, HubGroups } from "./hub_api.ts";
+import { checkHubReady, HubDelayedEvents, HubGroups } from "./hub_api.ts";
 import { createRetryLog, HubClient } from "./hub_client.ts";
 import { connectWorker } from "./hub_worker.ts";
 import { type ReceivedEvent, toEventParts } from "./incoming.ts";
@@ -244,6 +244,11 @@ export class HubBus extends AbstractBus {
       // An open connection is the only sign of life of a server without extensions.
       if (!this.#publisher?.connection?.lacksExtensions) throw error;
     }
+  }
+
+  /** Asks the hub whether it is ready, after a failure. */
+  async checkWritable(hasFailed: boolean): Promise<void> {
+    if (hasFailed) await checkHubReady(this.#transport);
   }
 
   /** Whether the bus waits for a connection because the name of its token has too many. */

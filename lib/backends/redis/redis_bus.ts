@@ -222,6 +222,12 @@ export class RedisBus extends AbstractBus {
     else await checkWritable(this.#server, this.#stream.keys);
   }
 
+  /** Checks that the server has memory for an event of the stream. */
+  async checkWritable(): Promise<void> {
+    // The key is missing, so the command writes nothing. A full server refuses it anyway.
+    if (this.#stream !== undefined) await sendIfPermitted(this.#server, ["SET", this.#stream.keys.probe, "", "XX"]);
+  }
+
   /** Ends all subscriptions. Published events are still sent, unless the server stalls. */
   protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;

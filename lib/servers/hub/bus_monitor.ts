@@ -1,5 +1,6 @@
 /**
- * Decides whether a hub is ready, by pinging its bus, and limits the time for which a publisher waits for that bus.
+ * Decides whether a hub is ready, by checking that its bus answers and can store events. It also limits the time for
+ * which a publisher waits for that bus.
  *
  * Timeouts count the ticks of one timer. A clock would also count the time for which this process was stopped.
  *
@@ -8,7 +9,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { unrefTimer } from "../../platform/async/timers.ts";
-import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
@@ -18,7 +19,12 @@ import type { HubOptions } from "./options.ts";
 /** Time between two pings, in milliseconds. */
 const TICK_INTERVAL_MS = 1000;
 
-const PING_TIMEOUT_TICKS = 5;
+const CHECK_TIMEOUT_TICKS = 5;
+
+/** The checks that run at each tick. */
+type Probe = "ping" | "write";
+
+type Check = Probe | "subscription";
 
 /** A batch that the bus has yet to acknowledge. */
 interface PendingBatch {
@@ -34,15 +40,17 @@ export class BusMonitor {
   readonly #log: HubOptions["log"];
   readonly #publishTimeoutMs: number;
   /** The error of each check that fails now. */
-  readonly #failures = new Map<"ping" | "subscription", unknown>();
+  readonly #failures = new Map<Check, unknown>();
   /** The unacknowledged batches, in the order of their deadlines. */
   readonly #inFlight = new Set<PendingBatch>();
   /** Number of batches that have timed out, and that the bus still tries to store. */
   #timedOutCount = 0;
   readonly #firstPing = Promise.withResolvers<void>();
   #ticks = 0;
-  /** The tick at which the unanswered ping times out. There is one at a time, so that none pile up in an outage. */
-  #pingDeadline: number | undefined;
+  /** The tick at which each unanswered probe times out. One of a kind runs at a time, so that none pile up. */
+  readonly #deadlines = new Map<Probe, number>();
+  /** Whether a publish has failed since the last probe of writing. The event may be at fault, so the probe decides. */
+  #hasPublishFailed = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -54,9 +62,19 @@ export class BusMonitor {
 
   /** Why the hub is not ready, without internal details; `undefined` if it is ready. */
   get outage(): string | undefined {
-    const [error] = this.#failures.values();
-    if (this.#failures.size === 0) return undefined;
-    return `the hub is not ready: ${formatPublicError(error).replace(/^the hub is/, "its upstream hub is")}`;
+    return this.readOutage ?? this.#describeFailure("write");
+  }
+
+  /** Why the hub cannot even read its bus; `undefined` if it can. */
+  get readOutage(): string | undefined {
+    const check = this.#failures.keys().find((check) => check !== "write");
+    return check && this.#describeFailure(check);
+  }
+
+  #describeFailure(check: Check): string | undefined {
+    if (!this.#failures.has(check)) return undefined;
+    const reason = formatPublicError(this.#failures.get(check));
+    return `the hub is not ready: ${reason.replace(/^the hub is/, "its upstream hub is")}`;
   }
 
   /** Whether the hub's subscription has failed, and the hub has yet to subscribe again. */
@@ -74,14 +92,14 @@ export class BusMonitor {
   }
 
   /** Records a failed check. Logs it if the hub was ready. */
-  recordFailure(check: "ping" | "subscription", error: unknown): void {
+  recordFailure(check: Check, error: unknown): void {
     if (this.#isClosed) return;
     if (this.#failures.size === 0) this.#log?.(`not ready: ${errorMessage(error)}`);
     this.#failures.set(check, error);
   }
 
   /** Records a passed check. Logs it if that ends an outage. */
-  recordSuccess(check: "ping" | "subscription"): void {
+  recordSuccess(check: Check): void {
     if (this.#isClosed) return;
     if (this.#failures.delete(check) && this.#failures.size === 0) this.#log?.("ready again: the bus answers");
   }
@@ -101,6 +119,9 @@ export class BusMonitor {
       // A faulty bus must not end the process with an unhandled rejection.
       this.#bus.publishBatch(events, options).catch((error) => events.map(() => toError(error))).then((results) => {
         if (!this.#inFlight.delete(batch)) this.#timedOutCount--;
+        this.#hasPublishFailed ||= results.some((result) =>
+          result instanceof Error && toErrorCode(result) !== "invalid"
+        );
         resolve(results);
       });
     });
@@ -115,15 +136,17 @@ export class BusMonitor {
 
   #tick(): void {
     this.#ticks++;
-    if (this.#pingDeadline === undefined) this.#ping();
-    else if (this.#pingDeadline === this.#ticks) {
-      this.recordFailure("ping", new BusError("unavailable", "the bus does not answer"));
+    if (!this.#deadlines.has("ping")) this.#ping();
+    for (const [probe, deadline] of this.#deadlines) {
+      if (deadline !== this.#ticks) continue;
+      this.recordFailure(probe, new BusError("unavailable", "the bus does not answer"));
       this.#firstPing.resolve();
     }
     for (const batch of this.#inFlight) {
       if (batch.deadline >= this.#ticks) break;
       this.#inFlight.delete(batch);
       this.#timedOutCount++;
+      this.#hasPublishFailed = true;
       const reason = `the bus has not answered for ${this.#publishTimeoutMs / 1000} s, ` +
         "so the event may or may not be stored; a retry can repeat it, unless it has an idempotency key";
       batch.resolve(createErrors(batch.events, "unknown-outcome", reason));
@@ -131,14 +154,22 @@ export class BusMonitor {
   }
 
   async #ping(): Promise<void> {
-    this.#pingDeadline = this.#ticks + PING_TIMEOUT_TICKS;
+    await this.#runProbe("ping", () => this.#bus.ping());
+    if (this.#isClosed || this.#failures.has("ping") || this.#deadlines.has("write")) return;
+    const hasFailed = this.#hasPublishFailed || this.#failures.has("write");
+    this.#hasPublishFailed = false;
+    await this.#runProbe("write", () => this.#bus.checkWritable?.(hasFailed));
+  }
+
+  async #runProbe(probe: Probe, run: () => Promise<void> | undefined): Promise<void> {
+    this.#deadlines.set(probe, this.#ticks + CHECK_TIMEOUT_TICKS);
     try {
-      await this.#bus.ping();
-      this.recordSuccess("ping");
+      await run();
+      this.recordSuccess(probe);
     } catch (error) {
-      this.recordFailure("ping", error);
+      this.recordFailure(probe, error);
     }
-    this.#pingDeadline = undefined;
+    this.#deadlines.delete(probe);
   }
 }
 

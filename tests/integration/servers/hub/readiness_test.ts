@@ -127,3 +127,37 @@ Deno.test("the metrics and ollie doctor report a hub that is not ready", async (
   await outage.end();
   await hub.untilMetric("ready", 1);
 });
+
+Deno.test("a hub is not ready while Redis or a stream of NATS is full", async () => {
+  await using redis = await TestRedis.start();
+  await using nats = await NatsServer.start({ jetStream: true });
+  const limitStream = (limits: object) => () =>
+    nats.administer(async ({ streams }) => streams.update((await streams.names("ollie.n").next())[0], limits));
+  const limitMemory = (bytes: string) => () => redis.run("CONFIG", "SET", "maxmemory", bytes);
+  await Promise.all([
+    checkOutages(redis.url(), [{ begin: limitMemory("1"), end: limitMemory("0") }]),
+    checkOutages(nats.url(), [
+      { begin: limitStream({ discard: "new", max_msgs: 1 }), end: limitStream({ max_msgs: -1 }) },
+      { begin: limitStream({ max_bytes: 1000 }), end: limitStream({ max_bytes: -1 }) },
+    ]),
+  ]);
+});
+
+Deno.test("a hub stays ready after a refused event, and then writes nothing", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(directory.path);
+  await bus.publish("n", "first");
+  const checks: boolean[] = [];
+  const checkWritable = bus.checkWritable?.bind(bus);
+  bus.checkWritable = (hasFailed) => (checks.push(hasFailed), checkWritable?.(hasFailed) ?? Promise.resolve());
+  const logged: string[] = [];
+  await using served = await serveHub(bus, { port: 0, log: (line) => logged.push(line) });
+  const [result] = await served.hub.publishBatch([{ topic: "n", payload: new Uint8Array(11 * 1024 * 1024) }]);
+  assert(result instanceof Error);
+  await until("the end of the probe", () => checks.includes(true) && checks.at(-1) === false);
+
+  const readChangeTimes = () => ["", "tmp", "events"].map((part) => Deno.statSync(`${directory.path}/${part}`).mtime);
+  const [times, count] = [readChangeTimes(), checks.length];
+  await until("two further checks", () => checks.length >= count + 2);
+  assert.deepEqual([readChangeTimes(), logged, await ask(`${served.url}/readyz`)], [times, [], "200 ok\n"]);
+});
