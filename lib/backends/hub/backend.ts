@@ -16,7 +16,8 @@ export const hub: Backend<HubBusOptions> = {
   addresses: ["ws://HOST:PORT", "wss://HOST"],
   pattern: /^(ws|http)s?:/i,
   description: `Use wss:// for a hub with TLS. If the hub requires authentication, write the token before the host:
-ws://:TOKEN@HOST:PORT. You can also write http:// for ws://, and https:// for wss://.
+ws://:TOKEN@HOST:PORT. Put such an address into $OLLIE_BUS, since ps shows a command line to other users. You can also
+write http:// for ws://, and https:// for wss://.
 
 ws:// uses the proxy in $HTTP_PROXY, and wss:// the one in $HTTPS_PROXY. Both fall back to $ALL_PROXY. ollie connects
 directly to this machine and to the hosts in $NO_PROXY.`,

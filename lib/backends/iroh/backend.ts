@@ -29,7 +29,7 @@ Iroh needs a native library, which the executable does not include. docs/referen
   options: {},
   examples: [
     ["ollie hub --iroh /tmp/a", "serve the directory /tmp/a, and print the address"],
-    ["ollie sub -m iroh://SECRET@ENDPOINT", "print its events on another machine"],
+    ["OLLIE_BUS=iroh://SECRET@ENDPOINT ollie sub -m", "print its events on another machine"],
   ],
   access: () => ({ isNative: true }),
   open: async (address, options) => await driver.open(address, options),

@@ -166,7 +166,7 @@ const FOREIGN_OPTIONS: readonly (readonly [foreign: readonly string[], own: read
     [
       ["-u", "--user", "--username", "-P", "--password", "--token"],
       ["tokens"],
-      "in the address, write :TOKEN@ or USER:PASSWORD@ before the host",
+      "set $OLLIE_BUS to the address, and write :TOKEN@ or USER:PASSWORD@ before the host",
     ],
     [["--queue"], ["group"], "to share events among processes, use ollie work -g GROUP"],
     [["-m", "--message"], ["data"]],

@@ -55,8 +55,11 @@ for (const store of ["dir:", "sqlite:"]) {
     for (let count = 0; count < 120; count++) await device.publish("camera/frame", "x".repeat(1000));
 
     assert.match(await run(`ollie events --last 10 -f text "$BUS"`), /camera\.frame/);
-    await until("the lag", async () => /\t[1-9]\d*\tcamera\.clip$/m.test(await run('ollie clients "$HUB"')));
-    assert.match(await run('ollie clients "$HUB"'), /^mqtt-1:cam7\tmqtt\tporch\t127\.0\.0\.1\t\S+\t120\t120000\t/m);
+    await until("the lag", async () => /\t[1-9]\d*\tcamera\.clip$/m.test(await run("OLLIE_BUS=$HUB ollie clients")));
+    assert.match(
+      await run("OLLIE_BUS=$HUB ollie clients"),
+      /^mqtt-1:cam7\tmqtt\tporch\t127\.0\.0\.1\t\S+\t120\t120000\t/m,
+    );
     assert.match(await run('ollie topics "$BUS" | sort -rnk 4 | head'), /^camera\.frame\t/);
     assert.match(await run('ollie doctor "$BUS"'), /free/);
     // The hub is confined, and must still measure its memory and its disk.

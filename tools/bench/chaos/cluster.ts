@@ -70,10 +70,11 @@ export class Cluster implements AsyncDisposable {
   /** Starts the guide's worker, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
   startWorkers(onJob: (payload: string) => void): void {
     const files = { "ship.sh": HANDLER_SCRIPT };
-    const command = findExample("ollie work");
+    const command = findExample("OLLIE_BUS=");
+    const commandOnNats = command.replace(/^OLLIE_BUS=\S+ (.*) -- /, `$1 ${BUS} -- `);
     this.workers.push(
       this.#startHost("hub-worker", "10.0.0.31", command, files, onJob),
-      this.#startHost("nats-worker", "10.0.0.32", command.replace(/"ws:.*"/, BUS), files, onJob),
+      this.#startHost("nats-worker", "10.0.0.32", commandOnNats, files, onJob),
     );
   }
 
@@ -137,7 +138,8 @@ export class Cluster implements AsyncDisposable {
     const commandPrefix = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `TOKEN=${this.token}`];
     const process = new SupervisedProcess({
       name,
-      command: () => [...commandPrefix, "sh", "-c", `exec ${command.replace(/^ollie/, OLLIE_IN_SHELL)}`],
+      command:
+        () => [...commandPrefix, "sh", "-c", `exec env ${command.replace(/(?<=^(?:\w+=\S+ )?)ollie/, OLLIE_IN_SHELL)}`],
       onLine,
       onErrorLine: (line) => {
         this.#log(`${name}: ${line}`);

@@ -60,7 +60,7 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
       problem(
         "token",
         text.trimEnd(),
-        "write the token as in ws://:TOKEN@HOST, or check its line with ollie token list FILE",
+        "write the token as in OLLIE_BUS=ws://:TOKEN@HOST, or check its line with ollie token list FILE",
       ),
     ];
   }
