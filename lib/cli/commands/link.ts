@@ -39,7 +39,7 @@ export const command: Command = {
   name: "link",
   operands: [{ value: "FROM" }, { value: "TO" }],
   description: `Copy (replicate) new events from the bus FROM to the bus TO, until SIGINT or SIGTERM. With --cursor,
-copy the stored events, too.
+copy the stored events, too. As FROM or TO, - stands for $OLLIE_BUS, which keeps a token off the command line.
 
 ollie creates a missing SQLite bus or stream. It creates a missing directory as TO, and waits for one as FROM.
 
@@ -69,7 +69,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = parseArgs(options, args, getBackendOptions(command));
   checkOperands(operands, 2);
   if (operands.length < 2) throw new UsageError("name two buses: FROM TO");
-  const [from, to] = operands.map((operand) => parseBusOperand(operand));
+  const [from, to] = operands.map((operand) => parseBusOperand(operand === "-" ? undefined : operand));
   checkShared(from);
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);

@@ -208,3 +208,11 @@ for (const hasCursor of [false, true]) {
     assert.equal((await end(link, hasCursor ? 0 : 1)).at(-1), `ollie link: ${expected}`);
   });
 }
+
+Deno.test("a link takes $OLLIE_BUS for the operand -", async () => {
+  using directory = temporaryDirectory();
+  const [a, b] = ["a", "b"].map((name) => `${directory.path}/${name}`);
+  await ollie(["pub", "-d", "red", a, "color"]);
+  await using _link = new Running(["env", `OLLIE_BUS=${a}`, ...OLLIE, "link", "--cursor", `${a}.cursor`, "-", b]);
+  await until("the copy", async () => (await ollie(["events", b])).stdout === "red\n");
+});

@@ -152,16 +152,21 @@ Deno.test("a hub on a new directory creates work/, so that no newer version does
   assert.equal(parseInt(readTables(`${directory.path}/work/groups.db`)), FORMAT);
 });
 
-Deno.test("a hub that may publish is not ready while it may not write work/, unlike one that may only read", async () => {
+Deno.test("a hub is not ready while it may not write work/, or may only read the bus", async () => {
   using machine = new Machine(0o755);
+<<<<<<< ours
   await machine.succeed(
     "owner",
     "mkdir -m 755 $bus/events; ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*",
   );
   for (const [user, status] of [["owner", 503], ["reader", 200]] as const) {
+=======
+  await machine.succeed("owner", "ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*");
+  for (const user of ["owner", "reader"] as const) {
+>>>>>>> theirs
     await using hub = machine.start(user, "hub -l 0 $bus");
     const response = await fetch(new URL("readyz", (await hub.listening()).replace(/^ws/, "http")));
-    assert.equal(response.status, status, await response.text());
+    assert.equal(response.status, 503, await response.text());
   }
 });
 
