@@ -12,6 +12,7 @@ import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform
 import { formatEpochMs, formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../../store/event_name.ts";
 import { ROWS_PER_PAGE } from "../../store/event_table.ts";
+import type { ClockSteps } from "../clock_steps.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { awaitSidecars } from "../sidecars.ts";
 import { requestBarrier } from "../watcher.ts";
@@ -149,7 +150,7 @@ export async function refreshIndex(index: EventIndex, options: ListingOptions = 
 }
 
 /**
- * Lists the directory. Indexes the new events by date, and records the removed ones.
+ * Lists the directory. Indexes the new events in order of publication, and records the removed ones.
  *
  * A listing may show an event that arrives meanwhile, and miss the one before it. So it leaves out the events that are
  * dated since it began. The others may still have waited for their syncs then. So if the directory has changed, it is
@@ -181,6 +182,7 @@ export async function rescanDirectory(
     if (isAlreadyDone()) return;
   }
 
+  let steps: ClockSteps | undefined;
   const newKeys = new SortedKeys();
   const seen = new NameSet();
   let listedCount = 0;
@@ -190,7 +192,7 @@ export async function rescanDirectory(
     hasNew = false;
     for await (const { name, isDirectory } of Deno.readDir(`${index.busPath}/events`)) {
       if (!isDirectory && indexedNames.mark(name) === "missing" && isEventName(name) && seen.add(name)) {
-        const key = toSortKey(name);
+        const key = (steps ??= index.readClockSteps()).toPublicationKey(toSortKey(name));
         // An event that arrives during this listing may be later than `future`, too.
         const isMisdated = key > futureKey && key > (futureKey = index.findFutureKey());
         newKeys.add(isMisdated ? `${estimateArrival(index.busPath, name, keyBeforeStart, futureKey)}/${name}` : key);

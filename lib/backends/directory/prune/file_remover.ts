@@ -14,11 +14,13 @@ import { createTemporaryDirectory, TEMPORARY_FILE_PREFIX } from "../../../platfo
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import type { Row } from "../../store/event_table.ts";
+import { DirectoryClock } from "../clock_steps.ts";
 import { checkSubdirectory, type Subdirectory } from "../layout.ts";
 
 /** Removes the files of one run of prune. */
 export class FileRemover {
   readonly #busPath: string;
+  readonly #clock: DirectoryClock;
   /** The directories from which files were removed, as they were at the first removal. */
   readonly #subdirectories = new Map<Subdirectory, FileInfo>();
   /** The removals of trash directories, which run on other threads. */
@@ -26,6 +28,7 @@ export class FileRemover {
 
   constructor(busPath: string) {
     this.#busPath = busPath;
+    this.#clock = new DirectoryClock({ path: busPath, name: busPath });
   }
 
   /** Removes one file, or a temporary directory, on this thread. Returns whether it was there. */
@@ -47,6 +50,7 @@ export class FileRemover {
   removeAll(subdirectory: Subdirectory, rows: Iterable<Row>, onRemoved?: (row: Row) => void): void {
     const directory = ignoreNotFound(() => this.#checkUnchanged(subdirectory));
     if (directory === undefined) return;
+    if (subdirectory === "events") this.#clock.detectStep();
     // On a full disk, there is no room for a trash directory.
     const trash = tryOrUndefined(() => this.#createTrash(directory));
     try {

@@ -11,8 +11,9 @@ import { checkTopic } from "../../../core/event/topic.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
-import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
+import type { Clock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../../store/event_name.ts";
+import { DirectoryClock } from "../clock_steps.ts";
 import { mayBeRefusedName, NO_COLONS_REASON, refusesColons } from "../layout.ts";
 import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./event_writer.ts";
 
@@ -32,17 +33,16 @@ export interface DirectoryPublisherOptions {
  */
 export class DirectoryPublisher implements Publisher {
   protected readonly bus: PinnedPath;
-  /** Returns a time that no other event of this publisher has. */
-  readonly #nextTimeNs: Clock;
+  protected readonly dates: DirectoryClock;
   readonly #sync: boolean;
   protected readonly writer: EventWriter;
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
   readonly #pendingWrites = new Set<Promise<Published>>();
 
   constructor(path: string | PinnedPath, options: DirectoryPublisherOptions = {}, ledger?: BatchLedger) {
-    const { clock = systemClock, sync = true, onRenamed } = options;
+    const { clock, sync = true, onRenamed } = options;
     this.bus = PinnedPath.from(path);
-    this.#nextTimeNs = createIncreasingClock(clock);
+    this.dates = new DirectoryClock(this.bus, clock);
     this.#sync = sync;
     this.writer = new EventWriter(this.bus, ledger);
     this.#onRenamed = onRenamed;
@@ -93,7 +93,7 @@ export class DirectoryPublisher implements Publisher {
 
   /** Yields names with the current time. */
   protected *generateNames(topic: string, options: RawPublishOptions): Generator<string, never> {
-    for (;;) yield formatName(this.#nextTimeNs(), topic, findOrigin(options));
+    for (;;) yield formatName(this.dates.next(), topic, findOrigin(options));
   }
 
   /** Writes an event whose options have been checked. */
