@@ -201,7 +201,7 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   "as many last events as requested, among copies of one time": async (bus, topic) => {
     for (const name of ["c", "b", "a"]) {
-      await bus.publish(`${topic}.${name}`, "1", { time: ORIGINAL_TIME });
+      await bus.publish(`${topic}.${name}`, "1", { time: ORIGINAL_TIME, copy: true });
       assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 1 }, until: "now" }), "1");
     }
     assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 3 }, until: "now" }), "1 1 1");
@@ -250,10 +250,16 @@ const CASES: Readonly<Record<string, Case>> = {
   "equal copies without an idempotency key, whatever their headers": async (bus, topic) => {
     await bus.ping();
     for (const headers of [undefined, undefined, { a: "b" }]) {
-      await bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });
+      await bus.publish(topic, "1", { time: ORIGINAL_TIME, copy: true, headers });
     }
     const expected = bus.capabilities.backdating ? "1" : "1 1 1";
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), expected);
+  },
+  "equal events with a time that are not copies": async (bus, topic) => {
+    const publish = (headers?: Record<string, string>) => bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });
+    const published = [await publish(), ...await Promise.all([publish(), publish({ a: "b" }), publish()])];
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 1 1");
+    assert.equal(new Set(published.map(({ time }) => time)).size, 4);
   },
   "each event since a time, and none twice in three runs with one cursor": async (bus, topic) => {
     let text: string | undefined;

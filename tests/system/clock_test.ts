@@ -113,6 +113,20 @@ for (const isIndexed of [false, true]) {
   });
 }
 
+Deno.test("the state that a script publishes after a boot 20 minutes behind stays once the clock is right", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  // faketime cannot date files.
+  const publishAhead = async (seconds: number, ...args: string[]) => {
+    await runShifted(`+${seconds}`, "pub", ...args);
+    Deno.utimeSync(`${path}/events`, 0, new Date(Date.now() + seconds * 1000));
+  };
+  await publishAhead(1200, "--retain", "-d", "open", path, "valve");
+  await succeed("pub", "--retain", "-d", "closed", path, "valve");
+  await publishAhead(1500, "-d", "21", path, "sensor");
+  assert.equal(await runShifted("+1510", "sub", "--retained", "-f", "text", path), "valve closed\n");
+});
+
 for (const topic of ["door", "other"]) {
   Deno.test(`a late copy does not become the state when the topic ${topic} has an event from the future`, async () => {
     using directory = temporaryDirectory();

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import type { SQLInputValue } from "node:sqlite";
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
@@ -18,8 +19,12 @@ import { Ledger, type NewEvent } from "../store/ledger.ts";
 import { Producers, type Receipt, type SavedProducer } from "../store/producers.ts";
 import type { DatabaseTable } from "./schema.ts";
 
-/** How far one query searches for the end of a series of equal copies, in nanoseconds. */
-const MAX_COPY_SHIFT_NS = 999_999n;
+/** How far one query searches for the end of a series of taken times, in nanoseconds. */
+const MAX_SHIFT_NS = 999_999n;
+
+/** Finds the last stored key between two texts. */
+const FIND_LAST =
+  "SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0 ORDER BY key DESC LIMIT 1";
 
 /** Finds the last stored key between two texts that has a topic and a payload. */
 const FIND_LAST_EQUAL = `SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0
@@ -92,11 +97,11 @@ export class Appender {
 
   /** Adds an event or a schedule, unless the ledger has it already. */
   publish(event: NewEvent): Published {
-    const { time, key, producer } = event;
+    const { time, producer } = event;
     const seqBefore = this.#seq;
     const published = this.#ledger.publish(
       event,
-      () => time === undefined ? this.#append(event) : this.#appendCopy(event, time, key !== undefined),
+      () => time === undefined ? this.#append(event) : this.#appendBackdated(event, time),
     );
     if (producer !== undefined && this.#seq > seqBefore) this.#logProgress(producer);
     else if (producer !== undefined) this.#hasUnloggedProgress = true;
@@ -114,30 +119,36 @@ export class Appender {
     }
   }
 
-  /**
-   * Adds an event with the time of its original, unless one with the same time, topic and payload is stored.
-   *
-   * @param isDistinct whether its idempotency key shows that it is another event. It is then dated after the equal
-   * ones, since links and imports would merge them
-   */
-  #appendCopy(event: NewEvent, time: string, isDistinct: boolean): Published {
-    const duplicate = this.#findLastEqual(event, time, time);
-    if (duplicate === undefined) {
-      const id = formatCopyId(time, this.#seq + 1);
-      this.#addRow(event, id, time, Date.now());
-      return { id, time };
-    }
-    if (!isDistinct) return { id: duplicate, time };
-    const last = this.#findLastEqual(event, time, formatTime(parseEpochNs(time) + MAX_COPY_SHIFT_NS)) ?? duplicate;
-    return this.#appendCopy(event, formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n), true);
+  /** Adds an event with its own time. Returns the stored event instead if it is a copy of that one. */
+  #appendBackdated(event: NewEvent, ownTime: string): Published {
+    const duplicate = event.copy ? this.#findEqual(event, ownTime) : undefined;
+    if (duplicate !== undefined) return { id: duplicate, time: ownTime };
+    // Links and imports would merge equal events of one time.
+    const time = event.copy ? ownTime : this.#findFreeTime(ownTime);
+    const id = formatCopyId(time, this.#seq + 1);
+    this.#addRow(event, id, time, Date.now());
+    return { id, time };
   }
 
-  /** Returns the id of the last event with the same topic and payload between two times, inclusive. */
-  #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
+  /** Returns the id of the last event with a time, and with the same topic and payload. */
+  #findEqual({ topic, payload }: NewEvent, time: string): string | undefined {
+    return this.#findLastId(FIND_LAST_EQUAL, time, time, encodeTopic(topic), payload);
+  }
+
+  /** Returns a time if no event has it, and otherwise the nanosecond after the events that follow it closely. */
+  #findFreeTime(time: string): string {
+    for (let taken; (taken = this.#findLastId(FIND_LAST, time, time)) !== undefined;) {
+      const last = this.#findLastId(FIND_LAST, time, formatTime(parseEpochNs(time) + MAX_SHIFT_NS)) ?? taken;
+      time = formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n);
+    }
+    return time;
+  }
+
+  /** Runs a query for a key between two times, inclusive, and returns its id. */
+  #findLastId(query: string, earliest: string, latest: string, ...values: SQLInputValue[]): string | undefined {
     const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
     if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#insertRows();
-    const values = [low, high, encodeTopic(topic), payload];
-    const key = this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
+    const key = this.#sql.get<{ key: string }>(query, low, high, ...values)?.key;
     return key && DATABASE_ID_FORMAT.toId(key);
   }
 

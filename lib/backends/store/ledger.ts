@@ -71,6 +71,8 @@ export interface Advance {
 export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array;
+  /** Whether the event repeats a stored one with its `time`, topic and payload. With a key, only the key decides. */
+  readonly copy?: boolean;
   /** The schedule, if the event is a delayed or a recurring one. */
   readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string; readonly key: string | undefined };
   /** The id of a schedule that the event cancels, since it has the same key and is due already. */
@@ -92,7 +94,8 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const { headers, via, time, sync, deduplicationWindow, due } = options;
   const key = options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
-  const event = { topic, payload, headers, via, time, sync, producer, key, deduplicationWindow };
+  const copy = key === undefined && (options.copy === true || via !== undefined);
+  const event = { topic, payload, headers, via, time, copy, sync, producer, key, deduplicationWindow };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {

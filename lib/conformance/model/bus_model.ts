@@ -117,7 +117,9 @@ export class BusModel {
 
     assert(!this.stored.some((event) => event.id === id), "a new event has a new id");
     if (draft.time !== undefined && this.capabilities.backdating) {
-      const isTaken = this.stored.some((event) => event.time === draft.time && event.draft.topic === draft.topic);
+      const isTaken = this.stored.some((event) =>
+        event.time === draft.time && (event.draft.topic === draft.topic || !isCopy(draft))
+      );
       assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
     }
     const event = { id, time, draft, isRemoved: false };
@@ -129,7 +131,7 @@ export class BusModel {
 
   /** Returns the stored event that a copy without a key repeats. */
   #findOriginal(draft: Draft, answeredId: string): ModelEvent | undefined {
-    if (draft.time === undefined || !this.capabilities.backdating) return undefined;
+    if (draft.time === undefined || !isCopy(draft) || !this.capabilities.backdating) return undefined;
     const equal = this.stored.filter(({ draft: { time, topic, payload } }) =>
       time === draft.time && topic === draft.topic && payload === draft.payload
     );
@@ -466,4 +468,9 @@ function selectLatest(events: readonly ModelEvent[]): ModelEvent[] {
 
 function listCodes(rules: Record<string, (boolean | undefined)[]>): string[] {
   return Object.keys(rules).filter((code) => rules[code].includes(true));
+}
+
+/** Whether a bus with `backdating` recognizes an event by its time, topic and payload. */
+function isCopy({ copy, via, key }: Draft): boolean {
+  return key === undefined && (copy === true || Boolean(via?.length));
 }

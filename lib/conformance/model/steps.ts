@@ -63,6 +63,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     headers: pickRarely<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
     priority: pickRarely(3, -2, -1, 0, 1, 2, 100, 0.5),
     time: pickRarely(2, ...PAST_TIMES),
+    copy: fc.boolean(),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     key: pickRarely(3, "i", "i", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),

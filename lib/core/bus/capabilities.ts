@@ -18,10 +18,10 @@ export interface Capabilities {
   readonly headers: boolean;
   /**
    * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload
-   * then identify a stored event: a copy without a `key` is not stored again.
+   * then identify a stored event: a `copy` without a `key` is not stored again.
    *
-   * A copy may overtake events that no subscriber has seen. If a stored event has its time and topic, it may be dated
-   * up to a millisecond later. If a removed event had them, it may get that id, and count as handled already.
+   * A backdated event may overtake events that no subscriber has seen. If a stored event has its time, it may get a
+   * later nanosecond. If a removed event had its time and topic, it may get that id, and count as handled already.
    */
   readonly backdating: boolean;
   /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */

@@ -9,6 +9,7 @@
  */
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
+import { hashBytes } from "../../platform/encoding/hash.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import {
@@ -328,18 +329,5 @@ async function copyEvent(
  */
 function deriveKey({ time, originalTime = time, payload, via }: RawEvent, source: string): string {
   const [origin = source] = via ?? [];
-  return `${origin}/${originalTime}/${hashPayload(payload)}`;
-}
-
-/**
- * Returns a hash of bytes, as 16 hexadecimal digits. It distinguishes events of one time and topic. The digests of the
- * platform are asynchronous, and a link must publish events in order.
- */
-function hashPayload(bytes: Uint8Array): string {
-  let [a, b] = [0x811c9dc5, bytes.length];
-  for (let index = 0; index < bytes.length; index++) {
-    a = Math.imul(a ^ bytes[index], 0x01000193);
-    b = Math.imul(b ^ bytes[index], 0x85ebca6b) ^ (b >>> 13);
-  }
-  return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
+  return `${origin}/${originalTime}/${hashBytes(payload)}`;
 }

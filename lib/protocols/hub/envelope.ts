@@ -51,8 +51,10 @@ export interface Envelope {
   readonly via?: readonly string[];
   /** Headers of the event, by names in lower case. */
   readonly headers?: EventHeaders;
-  /** When the event was published first, if this is a copy. */
+  /** When the event happened, or was published first on another bus. */
   readonly time?: string;
+  /** Whether the bus skips the event if it has one with the same `time`, topic and payload. `via` implies it. */
+  readonly copy?: true;
   /** The idempotency key of the event or the schedule, within its topic. */
   readonly key?: string;
   /** The producer and sequence by which the bus recognizes a retry. */
@@ -147,6 +149,7 @@ export function parseEnvelope(text: string): Envelope {
   if (headers !== undefined) envelope.headers = headers;
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
+  if (fields.copy === true) envelope.copy = true;
   if (isIdempotencyKey(key)) envelope.key = key;
   else if (key !== undefined) {
     throw new EnvelopeError(`"key" takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);

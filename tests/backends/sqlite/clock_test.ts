@@ -16,7 +16,9 @@ async function withClock<Result>(aheadMs: number, action: () => Promise<Result>)
 
 test("copies keep their time and order, are stored once, and age from their arrival", async (bus, path) => {
   await bus.publish("a", "new");
-  const copies = await Promise.all(["2", "1", "2", "", ""].map((payload) => bus.publish("a", payload, { time: OLD })));
+  const copies = await Promise.all(
+    ["2", "1", "2", "", ""].map((payload) => bus.publish("a", payload, { time: OLD, copy: true })),
+  );
   assert.deepEqual(copies.map(({ time }) => time), Array(5).fill(OLD));
   assert.deepEqual(await readTexts(bus), ["2", "1", "", "new"]);
   assert.deepEqual(await readTexts(bus, { resumable: true }), ["new", "2", "1", ""]);
@@ -26,7 +28,8 @@ test("copies keep their time and order, are stored once, and age from their arri
 
 test("a copy repeats only a stored event with the same time, topic and payload, and no key", async (bus) => {
   const copy = async (topic: string, nanoseconds: number, key?: string) =>
-    (await bus.publish(topic, "same", { time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, key })).id;
+    (await bus.publish(topic, "same", { time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, copy: true, key }))
+      .id;
   const ids = [await copy("a/b", 1), await copy("b", 1), await copy("a/b", 0), await copy("a/b", 2)];
   ids.push(await copy("a/b", 1, "k"));
   // The search for a free time goes on after a millisecond.
@@ -41,7 +44,7 @@ test("a copy repeats only a stored event with the same time, topic and payload, 
 test("copies with the same time stay in the order of their arrival", async (bus) => {
   // Their numbers outgrow one digit of an id.
   const texts = Array.from({ length: 40 }, (_, at) => `${at}`);
-  await bus.publishBatch(texts.map((payload) => ({ topic: "a", payload, options: { time: OLD } })));
+  await bus.publishBatch(texts.map((payload) => ({ topic: "a", payload, options: { time: OLD, copy: true } })));
   assert.deepEqual(await readTexts(bus), texts);
 });
 

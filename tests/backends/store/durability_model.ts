@@ -168,7 +168,7 @@ class History implements AsyncDisposable {
       ...kind.includes("key") && { key: payload },
       ...kind.includes("producer") && { producer: { id: producerId, sequence, oldest: 0 } },
       ...kind.includes("delayed") && { due: new Date(Date.now() + DELAY_MS).toISOString() },
-      ...kind === "copied" && { time: new Date(Date.UTC(2020, 0, 1, 0, number)).toISOString() },
+      ...kind === "copied" && { time: new Date(Date.UTC(2020, 0, 1, 0, number)).toISOString(), copy: true },
     };
     const event = { payload, kind, options, mayBeStored: false };
     this.#events.push(event);

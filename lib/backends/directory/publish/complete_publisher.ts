@@ -6,6 +6,7 @@
  */
 import type { Published, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
@@ -25,6 +26,7 @@ import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { SharedDatabase } from "../work/database.ts";
+import { CopySeries } from "./copy_series.ts";
 import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin, isBeingWritten } from "./event_writer.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";
 import { StagedEvents } from "./staged_events.ts";
@@ -32,12 +34,18 @@ import { StagedEvents } from "./staged_events.ts";
 /** Maximum time to wait for a process that is alive and writes the same event, in milliseconds. It may be stopped. */
 const OTHER_WRITER_TIMEOUT_MS = 10_000;
 
+/** Maximum number of times and topics for which a publisher remembers the last nanosecond that it has given. */
+const MAX_SHIFTED_TIMES = 10_000;
+
 /** Publishes into one directory, with all options. Only an event that needs the ledger opens the database. */
 export class CompletePublisher extends DirectoryPublisher {
   readonly database: SharedDatabase;
   readonly schedules: Schedules;
   readonly #staged: StagedEvents;
   readonly #clock: Clock;
+  readonly #copySeries = new CopySeries();
+  /** The last nanosecond that stood in for a time and topic, so that each row of an import need not try all others. */
+  readonly #shiftedTimes = new Map<string, bigint>();
 
   constructor(path: string | PinnedPath, options: DirectoryPublisherOptions & { readonly log?: Log } = {}) {
     const { clock = systemClock, log } = options;
@@ -73,8 +81,7 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /**
-   * Begins to publish an event. With `time` and no `key`, an event of the same time, topic and payload is
-   * not written again.
+   * Begins to publish an event. A copy of an event with the same time, topic and payload is not written again.
    *
    * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
    */
@@ -106,22 +113,51 @@ export class CompletePublisher extends DirectoryPublisher {
     // A schedule has no file, but keeps its place in the queue.
     if (schedule !== undefined) return { next: () => ({ done: true, value: schedule.id }) };
     if (time === undefined) return this.generateNames(topic, event);
-    return this.#generateCopyNames(topic, payload, parseEpochNs(time), event);
+    if (event.copy) return this.#generateCopyNames(topic, payload, parseEpochNs(time), event);
+    return this.#generateBackdatedNames(topic, parseEpochNs(time), event);
   }
 
-  /** Yields the names that a copy may have. Without an idempotency key, returns that of an equal stored event. */
+  /** Yields the names with a time, or with the next nanoseconds that no event of the topic has. */
+  *#generateBackdatedNames(
+    topic: string,
+    ownTimeNs: bigint,
+    options: RawPublishOptions,
+  ): Generator<string | undefined, never> {
+    this.dates.detectStep();
+    const origin = findOrigin(options);
+    const series = `${ownTimeNs} ${topic}`;
+    const lastNs = this.#shiftedTimes.get(series);
+    for (let timeNs = ownTimeNs;; timeNs = lastNs !== undefined && timeNs < lastNs ? lastNs + 1n : timeNs + 1n) {
+      const name = formatName(timeNs, topic, origin);
+      const otherNames = ORIGINS.filter((other) => other !== origin).map((other) => formatName(timeNs, topic, other));
+      // The writer checks the name too, at a higher cost if it is taken. So skip that check if it is probably free.
+      const isLikelyFree = lastNs === undefined ? timeNs === ownTimeNs : timeNs === lastNs + 1n;
+      const isTaken = [name, ...otherNames].some((name) => this.writer.isStaged(name)) ||
+        (isLikelyFree ? otherNames : [name, ...otherNames]).some((name) => statEvent(this.bus.path, name));
+      if (isTaken) {
+        if (timeNs > (lastNs ?? ownTimeNs) && isTimeSliceOver()) yield undefined;
+        continue;
+      }
+      if (this.#shiftedTimes.size >= MAX_SHIFTED_TIMES) this.#shiftedTimes.clear();
+      if (timeNs > ownTimeNs) this.#shiftedTimes.set(series, timeNs);
+      yield name;
+    }
+  }
+
+  /** Yields the names that a copy may have, or returns that of an equal stored event. */
   *#generateCopyNames(
     topic: string,
     payload: Uint8Array,
     originalTimeNs: bigint,
     options: RawPublishOptions,
   ): Generator<string | undefined, string> {
+    this.dates.detectStep();
     // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
     // reverse.
     const origin = findOrigin(options);
     const otherOrigins = ORIGINS.filter((other) => other !== origin);
     // Staging an event costs more than `lstat`. So check the name first, unless the time is probably free.
-    let isLikelyFree = true;
+    let isLikelyFree = !this.#copySeries.has(originalTimeNs, topic);
     const startedAt = realTime.now();
     for (let timeNs = originalTimeNs;;) {
       const name = formatName(timeNs, topic, origin);
@@ -130,9 +166,18 @@ export class CompletePublisher extends DirectoryPublisher {
       while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
       if (isLikelyFree && !otherNames.some((name) => statEvent(this.bus.path, name))) yield name;
       const existingNames = spellings.filter((name) => statEvent(this.bus.path, name));
-      if (options.key === undefined) {
-        const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
-        if (duplicateName !== undefined) return duplicateName;
+      if (timeNs === originalTimeNs && existingNames.length === 0) this.#copySeries.delete(originalTimeNs, topic);
+      const stored = this.#readPayloads(existingNames);
+      const [duplicateName] = stored.entries().find(([, other]) => equalsBytes(payload, other)) ?? [];
+      if (duplicateName !== undefined) return duplicateName;
+      this.#copySeries.extend(originalTimeNs, topic, timeNs, stored);
+      if (timeNs === originalTimeNs && stored.size > 0) {
+        const { endNs = timeNs + 1n, name } = this.#copySeries.find(originalTimeNs, topic, payload);
+        if (name !== undefined && this.#readPayloads([name]).values().some((other) => equalsBytes(payload, other))) {
+          return name;
+        }
+        [timeNs, isLikelyFree] = [endNs, false];
+        continue;
       }
       isLikelyFree = existingNames.length === 0;
       let writerState = isLikelyFree
@@ -180,14 +225,17 @@ export class CompletePublisher extends DirectoryPublisher {
     await this.database[Symbol.asyncDispose]();
   }
 
-  /** Whether an event has this payload. An event that this process cannot read counts as another one. */
-  #hasPayload(name: string, payload: Uint8Array): boolean {
-    try {
-      return equalsBytes(payload, readRegularFile(`${this.bus.path}/events/${name}`, true, payload.length));
-    } catch (error) {
-      if (isOutOfDescriptors(error)) throw error;
-      return false;
+  /** Returns the payloads of events by their names. An event that this process cannot read equals no copy. */
+  #readPayloads(names: readonly string[]): Map<string, Uint8Array> {
+    const payloads = new Map<string, Uint8Array>();
+    for (const name of names) {
+      try {
+        payloads.set(name, readRegularFile(`${this.bus.path}/events/${name}`, true, MAX_PAYLOAD_BYTES));
+      } catch (error) {
+        if (isOutOfDescriptors(error)) throw error;
+      }
     }
+    return payloads;
   }
 }
 

@@ -390,7 +390,7 @@ const WRITE = 2;
 const EXECUTE = 1;
 
 /** The files of a bus that a subscriber needs, and those that only its writers need. */
-const READER_PATHS = ["events", "headers", "via", "id", "pruned"];
+const READER_PATHS = ["events", "headers", "via", "id", "pruned", "clock-steps"];
 const WRITER_PATHS = ["tmp", "cursors", "index", "work"];
 
 /** The files that are changed in place: those of the databases. */

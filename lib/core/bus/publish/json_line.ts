@@ -27,7 +27,7 @@ const TTL_EXPECTED = 'a length of time such as "30s"';
 const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
 
 /**
- * Parses a line. Fields that it does not know, such as the `id` on another bus, are ignored.
+ * Parses a line. A line with an `id` and a time is a copy of a stored event. Unknown fields are ignored.
  *
  * @returns the event; its topic has not been checked
  * @throws {EventLineError} If the line is not JSON, or a field is missing or wrong.
@@ -40,7 +40,7 @@ export function parseEventLine(line: string): SeriesEvent {
     throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
   const fields = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
-  const { topic, via, headers, time, original_time = time, key, due, ttl, cron, tz, priority } = fields;
+  const { id, topic, via, headers, time, original_time = time, key, due, ttl, cron, tz, priority } = fields;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
@@ -61,6 +61,7 @@ export function parseEventLine(line: string): SeriesEvent {
     ...via === undefined ? {} : { via },
     ...content.headers === undefined ? {} : { headers: content.headers },
     ...original_time !== undefined && { time: parseField(timeName, original_time, normalizeTime, TIME_EXPECTED) },
+    ...original_time !== undefined && id !== undefined && id !== null && { copy: true },
     ...key !== undefined && { key },
     ...producer && { producer },
     ...due !== undefined && { due: parseField("due", due, parseDue, "a time, or a length of time such as 10m") },

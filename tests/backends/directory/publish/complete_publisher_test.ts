@@ -40,7 +40,7 @@ Deno.test("an event that is copied again is not written, also if a link copied i
   await events.ready;
   const headers = { a: "1" };
   const first = await bus.publish("n", "1", { time, via, headers });
-  for (const options of [{ time, via, headers }, { time, headers }, { time }]) {
+  for (const options of [{ time, via, headers }, { time, copy: true, headers }, { time, copy: true }]) {
     assert.deepEqual(await bus.publish("n", "1", options), first);
   }
   await bus.publish("n", "2");
@@ -149,7 +149,7 @@ for (const [behaviour, [id, disturb]] of Object.entries(OTHER_COPIES)) {
     using _fault = disturb(file) ?? undefined;
     using _clock = steppedClock(200);
     await using bus = new DirectoryBus(path);
-    assert.equal((await within(bus.publish("n", "1", { time }), "the copy")).id, id);
+    assert.equal((await within(bus.publish("n", "1", { time, copy: true }), "the copy")).id, id);
     assert.equal(exists(`${path}/tmp/${copyId}`), id === nextId);
   });
 }
@@ -167,7 +167,7 @@ Deno.test("a copy waits for a process that holds the lock of its file, however o
     return tryLockSync.call(this, exclusive);
   });
   await using bus = new DirectoryBus(path);
-  assert.deepEqual([(await bus.publish("n", "", { time })).id, listNames(path)], [copyId, [copyId]]);
+  assert.deepEqual([(await bus.publish("n", "", { time, copy: true })).id, listNames(path)], [copyId, [copyId]]);
 });
 
 Deno.test("a copy fails when it has no descriptor to check the lock of another process's file", async () => {
@@ -178,7 +178,7 @@ Deno.test("a copy fails when it has no descriptor to check the lock of another p
   using _ = replaceMethod(Deno, "openSync", (path, options) => {
     return String(path).endsWith(copyId) && !options?.createNew ? failWithoutDescriptors() : openSync(path, options);
   });
-  await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
+  await assert.rejects(bus.publish("n", "1", { time, copy: true }), /too many open files/);
   assert(exists(`${directory.path}/tmp/${copyId}`));
 });
 
@@ -192,7 +192,7 @@ Deno.test(
     await using bus = new DirectoryBus(directory.path);
     await bus.publish("n", "1", { time });
     using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
-    await assert.rejects(bus.publish("n", "1", { time }), /too many open files/);
+    await assert.rejects(bus.publish("n", "1", { time, copy: true }), /too many open files/);
     assert.deepEqual(listNames(directory.path), [copyId]);
   },
 );
@@ -302,3 +302,32 @@ Deno.test(
     assert.deepEqual(readPayloads(directory.path), ["local", "plain"]);
   },
 );
+
+Deno.test("events with one time take the next nanoseconds, with a few lookups for each", async () => {
+  using directory = temporaryDirectory();
+  const texts = Array.from({ length: 600 }, (_, at) => `${at}`);
+  const { lstatSync } = Deno;
+  let lookups = 0;
+  using _ = replaceMethod(Deno, "lstatSync", (path) => (lookups++, lstatSync(path)));
+  for (const half of [texts.slice(0, 300), texts.slice(300)]) {
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publishBatch(half.map((payload) => ({ topic: "n", payload, options: { time } })));
+  }
+  assert(lookups < 20 * texts.length, `${lookups} lookups`);
+  assert.deepEqual(readPayloads(directory.path), texts);
+  assert.equal(listNames(directory.path).at(-1), "2026-05-03T03:09:37,000000608+00:00_n");
+});
+
+Deno.test("copies with one time are stored once, with a few lookups for each", async () => {
+  using directory = temporaryDirectory();
+  const texts = Array.from({ length: 200 }, (_, at) => `${at}`);
+  const { lstatSync } = Deno;
+  let lookups = 0;
+  using _ = replaceMethod(Deno, "lstatSync", (path) => (lookups++, lstatSync(path)));
+  for (const payloads of [texts, texts.toReversed()]) {
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publishBatch(payloads.map((payload) => ({ topic: "n", payload, options: { time, copy: true } })));
+  }
+  assert(lookups < 80 * texts.length, `${lookups} lookups`);
+  assert.deepEqual(readPayloads(directory.path), texts);
+});

@@ -35,7 +35,7 @@ Deno.test("copies of one event that are published at once are stored once", asyn
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const time = "2026-05-03T03:09:37.000000009Z";
-  const copies = [{ time }, { time }, { time, via: ["0".repeat(32)] }];
+  const copies = [{ time, copy: true }, { time, copy: true }, { time, via: ["0".repeat(32)] }];
   const published = await Promise.all(copies.map((options) => bus.publish("n", "1", options)));
   assert.deepEqual([...new Set(published.map(({ id }) => id))], listNames(directory.path));
   assert.equal(listNames(directory.path).length, 1);

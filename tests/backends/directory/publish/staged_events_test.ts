@@ -183,7 +183,7 @@ Deno.test("a copy leaves the old file with its name in tmp/ when the ledger has 
     using _ = refuseRenames(copyId);
     await assert.rejects(bus.publish("n", "1", { time, key: "k" }), { code: "unknown-outcome" });
     Deno.utimeSync(`${directory.path}/tmp/${copyId}`, 1, 1);
-    await bus.publish("n", "2", { time });
+    await bus.publish("n", "2", { time, copy: true });
   }
   await bus.later.publishDue?.();
   assert.deepEqual(readPayloads(directory.path), ["1", "2"]);
@@ -249,7 +249,7 @@ Deno.test("a batch with a key takes a copy of a stored event for that event", as
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", "1", { time });
-  const [copy] = await Promise.all([bus.publish("n", "1", { time }), bus.publish("n", "2", { key: "k" })]);
+  const [copy] = await Promise.all([bus.publish("n", "1", { time, copy: true }), bus.publish("n", "2", { key: "k" })]);
   assert.deepEqual([copy.id, readPayloads(directory.path).sort()], [copyId, ["1", "2"]]);
 });
 

@@ -68,7 +68,7 @@ const BATCHES: Record<string, { before?: RawPublishOptions; batch: RawPublishOpt
   },
   "syncs an event with `sync: false` when a copy of it asks for that": {
     before: { headers, time, sync: false },
-    batch: [{ headers, time }],
+    batch: [{ headers, time, copy: true }],
     stages: [["sync events/a", "sync events", "sync headers/a", "sync headers"]],
   },
   "syncs events/ before the ledger forgets a batch when only that batch asks for a sync": {
@@ -126,7 +126,7 @@ Deno.test("a publisher answers in order when the syncs of later batches end firs
     // A second copy waits for a sync of the stored file.
     if (path === "events/a") return slowSync.promise;
   });
-  const publishing = [publish("copy", { time })];
+  const publishing = [publish("copy", { time, copy: true })];
   await until("the first batch", () => syncsOfEvents === 1);
   await publish("unsynced", { sync: false });
   for (const [at, name] of ["new", "failed"].entries()) {

@@ -1,7 +1,7 @@
 /** `ollie pub --json`, which publishes the output of `ollie events -f json`. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { ollie, shell, startServer } from "../../../support/ollie.ts";
+import { ollie, shell, startListening, startServer, succeed } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -43,6 +43,27 @@ Deno.test("a copy by JSON lines has each event once, with its time, topic, heade
   assert.equal(original.length, count);
   assert.deepEqual(await readEvents(to), original);
 });
+
+for (const store of ["", "sqlite:"]) {
+  for (const way of ["directly", "through a hub", "through 9P"]) {
+    Deno.test(`only a line with an id is a repeat, ${way} on ${store || "a directory"}`, async () => {
+      using directory = temporaryDirectory();
+      const [bus, socket] = [`${store}${directory.path}/bus`, `unix:${directory.path}/socket`];
+      const { running, address } = await startListening("hub", ["--listen", "0", "--9p", socket, bus]);
+      await using _hub = running;
+      const target = way === "directly" ? bus : way === "through 9P" ? socket : address.replace("http", "ws");
+      const publish = async (stdin: string) => {
+        assert.equal((await ollie(["pub", "--json", target], { stdin })).code, 0);
+        return await succeed("events", "-f", "{time} {payload}", bus);
+      };
+      const sales = ["coffee", "coffee", "tea", "coffee"];
+      const rows = sales.map((payload) => JSON.stringify({ time: "2020-12-01T09:00:00Z", topic: "sale", payload }));
+      const expected = sales.map((payload, at) => `2020-12-01T09:00:00.00000000${at}Z ${payload}\n`).join("");
+      assert.equal(await publish(rows.join("\n")), expected);
+      assert.equal(await publish(await succeed("events", "--json", bus)), expected);
+    });
+  }
+}
 
 Deno.test("JSON lines of other programs need a topic and a payload", async () => {
   using directory = temporaryDirectory();
