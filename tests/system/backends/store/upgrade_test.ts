@@ -154,16 +154,11 @@ Deno.test("a hub on a new directory creates work/, so that no newer version does
 
 Deno.test("a hub is not ready while it may not write work/, or may only read the bus", async () => {
   using machine = new Machine(0o755);
-<<<<<<< ours
   await machine.succeed(
     "owner",
     "mkdir -m 755 $bus/events; ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*",
   );
-  for (const [user, status] of [["owner", 503], ["reader", 200]] as const) {
-=======
-  await machine.succeed("owner", "ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*");
   for (const user of ["owner", "reader"] as const) {
->>>>>>> theirs
     await using hub = machine.start(user, "hub -l 0 $bus");
     const response = await fetch(new URL("readyz", (await hub.listening()).replace(/^ws/, "http")));
     assert.equal(response.status, 503, await response.text());
