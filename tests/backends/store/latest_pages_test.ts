@@ -25,7 +25,27 @@ for (const resumable of [true, false]) {
     assert(gap instanceof GapError);
     assert.deepEqual(new Set(gap.topics), new Set(TOPICS.slice(1)));
   });
+
+  test(`${subject} has the successors of those that are replaced and removed, and no gap`, async (bus, prune) => {
+    await publishTo(bus, TOPICS);
+    await using events = bus.subscribe(">", { from: "latest", until: "now", resumable, ...REJECT_ON_LOSS });
+    await events.ready;
+    for (const payload of ["second", "third"]) await bus.publishBatch(TOPICS.map((topic) => ({ topic, payload })));
+    await prune({ keepPerTopic: 1 });
+    const received = await Array.fromAsync(events, (event) => `${event.topic} ${event.text()}`);
+    assert.deepEqual(received.sort(), TOPICS.map((topic) => `${topic} third`).sort());
+  });
 }
+
+test("a replay of the retained events has no gap for a topic that is cleared meanwhile", async (bus, prune) => {
+  const options = { headers: { retain: "true" } };
+  for (const topic of ["a", "b"]) await bus.publish(topic, "on", options);
+  await using events = bus.subscribe(">", { from: "retained", until: "now", ...REJECT_ON_LOSS });
+  await events.next();
+  await bus.publish("b", "", options);
+  await prune({ keepPerTopic: 1 });
+  assert.deepEqual(await Array.fromAsync(events), []);
+});
 
 test("the latest event of one topic does not wait for the searches of many topics", async (bus) => {
   await publishTo(bus, TOPICS);

@@ -200,6 +200,17 @@ Deno.test("a resumable read of the latest events has a gap only for one that was
   assert.equal(await reader.subscribe({ from: "latest", isResumable: true, beforeStart }), "a2 (b3) d4 (c5)");
 });
 
+Deno.test("a resumable read of the latest events lists a topic that is replaced twice before its search", async () => {
+  using reader = new Reader("a", "b");
+  const beforeStart = () => {
+    reader.table.append("a", "a", "b", "b");
+    reader.table.remove(1, 3, 5);
+  };
+  // The subscription asks for the successor of a tombstone. The topic that has its event needs none.
+  assert.equal(await reader.subscribe({ from: "latest", isResumable: true, beforeStart }), "b2 (a3)");
+  assert.deepEqual(reader.positions, Array(2).fill(`${reader.head.epoch}.2.0`));
+});
+
 Deno.test("each kind of read reports a tombstone beyond its end once", async () => {
   for (const isResumable of [false, true]) {
     for (const [isLive, expected] of [[false, "a1 b2 (c3) e5 f6 (d8)"], [true, "a1 b2 (c3) e5 f6 g7 (d8)"]] as const) {

@@ -89,7 +89,7 @@ async function readInterrupted(bus: RawBus, prune: Prune, topics: Topics, option
   await runFor(new Client(account), async () => {
     for await (const event of bus.subscribe(topics.filters, { ...options, onGap })) {
       received.push(Number(event.text()));
-      if (received.at(-1) === end - 1) break;
+      if (options.until === undefined && received.at(-1) === end - 1) break;
     }
   });
   assert.equal(topics.events.length, end, "the search had too few pauses");

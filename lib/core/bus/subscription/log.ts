@@ -75,7 +75,7 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
 
 /** Where a subscription begins. */
 export interface LogStart<Offset> {
-  /** The offset after which the subscription reads the log. */
+  /** The offset after which the subscription reads the log, unless the snapshot reaches a later one. */
   readonly after: Offset;
   /** The id of the event before the offset `after`, if the subscriber has named one. A gap names it, too. */
   readonly afterEventId?: string | undefined;
@@ -83,7 +83,10 @@ export interface LogStart<Offset> {
   readonly snapshot?: Snapshot<Offset> | undefined;
 }
 
-/** Selected events. An offset is `undefined` where a subscriber cannot resume. */
+/**
+ * Selected events. An offset is `undefined` where a subscriber cannot resume. It must not pass an event that the
+ * snapshot leaves out, unless the topic has a later one in the snapshot or after the offset.
+ */
 export interface Snapshot<Offset> {
   /** The offset before the first event of the snapshot. */
   readonly before?: Offset | undefined;
@@ -135,4 +138,10 @@ export interface EventReference extends EventKey {
   readonly isRemoved: boolean;
   /** Length of the payload, if the log knows it. A server loads a large event only when it has time to send it. */
   readonly bytes?: number | undefined;
+  /**
+   * Is called if the event was removed, where a later event of its topic may take its place and its offset.
+   *
+   * @returns that event; a tombstone without this method if there is none; `undefined` if the topic was cleared
+   */
+  readonly findSuccessor?: (() => Promise<EventReference | undefined>) | undefined;
 }
