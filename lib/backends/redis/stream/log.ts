@@ -18,7 +18,7 @@ import type { RedisServer } from "../redis_server.ts";
 import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { PAGE_MEMORY_BYTES, StreamReader } from "./reader.ts";
-import { readLatest, readRetained } from "./snapshots.ts";
+import { beginLatest, readRetained } from "./snapshots.ts";
 
 /** The parts of the bus that a log uses. */
 export interface RedisLogOptions {
@@ -66,9 +66,11 @@ export class RedisLog implements Log<string> {
     const { from, isLive } = this.#query;
     if (from === "latest" || from === "retained") {
       // A topic may get a newer event meanwhile. A live subscription delivers it later, and any other one here.
-      const read = from === "latest" ? readLatest : readRetained;
       const after = await this.#findLiveStart(head);
-      return { after, snapshot: { pages: read(this.#options, this.#query, isLive ? after : AFTER_LAST) } };
+      const pages = from === "latest"
+        ? await beginLatest(this.#options, this.#query, after)
+        : readRetained(this.#options, this.#query, isLive ? after : AFTER_LAST);
+      return { after, snapshot: { pages } };
     }
     if (from === "now") return { after: await this.#findLiveStart(head) };
     if (typeof from === "object" && "after" in from) return { after: from.after };

@@ -10,12 +10,13 @@
  */
 import type { Entry, LogQuery, Page } from "../../../core/bus/subscription/log.ts";
 import { GapError } from "../../../core/event/errors.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries, type StreamEntry } from "./entry.ts";
-import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
+import { AFTER_LAST, BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { MEASURE_FUNCTION, PAGE_BYTES, StreamReader } from "./reader.ts";
 
@@ -100,23 +101,55 @@ export async function* readRetained(source: Source, query: LogQuery, maxId: stri
 }
 
 /**
- * Reads the last event of each topic, in order. Those that are removed meanwhile are a gap.
+ * Finds the last event of each topic, and returns their pages, in order. Those that are removed meanwhile are a gap.
  *
- * @param maxId the last entry to read; a topic with a later one may be left out
+ * @param head the last entry when the query began. A live query may leave out a topic with a later one
  */
-export async function* readLatest(source: Source, query: LogQuery, maxId: string): AsyncGenerator<Page<string>> {
+export async function beginLatest(source: Source, query: LogQuery, head: string): Promise<AsyncIterable<Page<string>>> {
   const { server, keys } = source;
   const [isHashComplete, { removed }] = await Promise.all([
     send(source, query, ["EVAL", IS_HASH_COMPLETE_SCRIPT, 2, keys.stream, keys.latest]),
     new StreamReader(server, keys, query.signal).fetchState(),
   ]);
-  const found = isHashComplete === 1 ? await findIdsByHash(source, query) : await findIdsByScan(source, query, maxId);
-  const ids = found.filter((id) => !isAfterId(id, maxId)).sort((a, b) => isAfterId(a, b) ? 1 : -1);
+  const maxId = query.isLive ? head : AFTER_LAST;
+  const idsByTopic = isHashComplete === 1 ? await findIdsByHash(source, query) : new Map<string, string>();
+  // A scan of the hash misses the changes of the topics that it has passed, and has those of the others. Without the
+  // entries since its start, a position would pass the missed ones.
+  if (isHashComplete !== 1 || !(query.isLive || query.filters.every(isLiteral))) {
+    for await (const entries of scanMatches(source, query, isHashComplete === 1 ? head : BEFORE_FIRST, maxId)) {
+      for (const { offset, content } of entries) idsByTopic.set(content.topic, offset);
+    }
+  }
+  const latest = [...idsByTopic].filter(([, id]) => !isAfterId(id, maxId))
+    .sort(([, a], [, b]) => isAfterId(a, b) ? 1 : -1);
+  const [topics, ids] = [latest.map(([topic]) => topic), latest.map(([, id]) => id)];
+  return readLatest(source, query, { head, removed, topics, ids });
+}
+
+/** The last events that a query has found. */
+interface LatestIds {
+  /** The last entry, and the last removed one, when the query began. */
+  readonly head: string;
+  readonly removed: string;
+  /** The ids in their order, and the topic of each. */
+  readonly ids: readonly string[];
+  readonly topics: readonly string[];
+}
+
+async function* readLatest(
+  source: Source,
+  query: LogQuery,
+  { head, removed, ids, topics }: LatestIds,
+): AsyncGenerator<Page<string>> {
+  const { server, keys } = source;
+  const missingTopics = new Set<string>();
+  let reached = head;
   let lastRead: string | undefined;
   let lastRemoved: string | undefined;
   for (let at = 0; at < ids.length;) {
     const entries: Entry<string>[] = [];
     for (const entry of await lookUpPage(source, query, [READ_IDS_SCRIPT, keys.stream], ids, at)) {
+      if (entry === undefined && !query.isLive) missingTopics.add(topics[at]);
       const id = ids[at++];
       // The hash also has events that were removed earlier. `XTRIM` leaves no trace, but spares no older one.
       if (entry === undefined && lastRead !== undefined && isAfterId(id, removed)) lastRemoved = id;
@@ -132,7 +165,18 @@ export async function* readLatest(source: Source, query: LogQuery, maxId: string
       entries.push(entry);
       lastRead = id;
     }
-    if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
+    if (entries.length === 0) continue;
+    reached = entries[entries.length - 1].offset;
+    yield { entries, reached };
+  }
+  if (missingTopics.size === 0) return;
+  // A topic whose event was trimmed may have a new one. It does not move the position, which would pass other events.
+  for await (const found of scanMatches(source, query, head, AFTER_LAST)) {
+    const successors = found.filter(({ content }) => missingTopics.delete(content.topic));
+    if (successors.length > 0) {
+      yield { entries: successors.map(({ content }) => ({ offset: reached, content })), reached };
+    }
+    if (missingTopics.size === 0) return;
   }
 }
 
@@ -153,11 +197,11 @@ function lookUpPage(
   );
 }
 
-async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]> {
+async function findIdsByHash(source: Source, query: LogQuery): Promise<Map<string, string>> {
   const { latest } = source.keys;
   if (query.filters.every(isLiteral)) {
-    const reply = await send(source, query, ["HMGET", latest, ...new Set(query.filters)]);
-    return replyToArray(reply).map(replyToText).filter((id) => id !== "");
+    const ids = replyToArray(await send(source, query, ["HMGET", latest, ...query.filters])).map(replyToText);
+    return new Map(query.filters.map((topic, at) => [topic, ids[at]] as const).filter(([, id]) => id !== ""));
   }
   // The scan may return a topic twice.
   const ids = new Map<string, string>();
@@ -170,21 +214,25 @@ async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]>
     }
     cursor = replyToText(next);
   } while (cursor !== "0");
-  return [...ids.values()];
+  return ids;
 }
 
-async function findIdsByScan({ server, keys }: Source, query: LogQuery, maxId: string): Promise<string[]> {
+/** Yields the events of a query after an entry, in pages, until it has passed another or the end of the stream. */
+async function* scanMatches(
+  { server, keys }: Source,
+  query: LogQuery,
+  after: string,
+  maxId: string,
+): AsyncGenerator<{ readonly offset: string; readonly content: RawEvent }[]> {
   const reader = new StreamReader(server, keys, query.signal);
-  const ids = new Map<string, string>();
-  for (let after = BEFORE_FIRST; !isAfterId(after, maxId);) {
+  while (!isAfterId(after, maxId)) {
     const { entries, reached, isLast } = await reader.read(after, { isNew: true });
-    for (const { offset, content } of entries) {
-      if (content !== undefined && query.matches(content.topic)) ids.set(content.topic, offset);
-    }
-    if (isLast) break;
+    yield entries.flatMap(({ offset, content }) =>
+      content !== undefined && query.matches(content.topic) ? [{ offset, content }] : []
+    );
+    if (isLast) return;
     after = reached;
   }
-  return [...ids.values()];
 }
 
 function send({ server }: Source, { signal }: LogQuery, command: readonly Argument[]): Promise<Reply> {
