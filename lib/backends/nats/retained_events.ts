@@ -218,7 +218,7 @@ export class NatsRetainedEvents {
     );
   }
 
-  async #findCopies({ filters, signal, reservePage }: LogQuery): Promise<Pick<LatestEvents, "count" | "batches">> {
+  async #findCopies({ filters, signal, reservePage }: LogQuery): Promise<LatestEvents> {
     const stream = (await this.sideStream.open(false))?.stream;
     if (stream === undefined) return { count: 0, batches: [] };
     const prefixed = filters.map((filter) => `${this.#busStream.prefix}.${filter === "*" ? ">" : filter}`);

@@ -199,11 +199,8 @@ export class NatsLog implements Log<Offset> {
     const { first, purges } = await this.#readState();
     const startAfter = async (sequence: number) => ({ after: { ...await findOffset(sequence), purges } });
     if (from === "latest") {
-      const { maxSequence, batches } = await findLatest(this.#stream, this.#query);
-      return {
-        ...await startAfter(Math.max(maxSequence, last)),
-        snapshot: { pages: this.#toLatestPages(batches, purges) },
-      };
+      const { batches } = await findLatest(this.#stream, this.#query);
+      return { ...await startAfter(last), snapshot: { pages: this.#toLatestPages(batches, purges) } };
     }
     if (from === "start") return { after: { ...createOffset(id, first - 1), purges } };
     if ("since" in from) return await startAfter(await this.#findSequenceBeforeTime(from.since, last));
@@ -218,8 +215,12 @@ export class NatsLog implements Log<Offset> {
       const page = toPage(this.#stream, reached, { ...batch, subjects });
       const newest = await this.#moved?.selectNewest(page.entries, this.#query.signal) ?? page.entries;
       const entries = newest.filter(({ content }) => content !== undefined);
-      reached = page.reached;
-      if (entries.length > 0) yield { entries, reached };
+      reached = batch.followsOmission ? { ...reached, purges: page.reached.purges } : page.reached;
+      if (entries.length === 0) continue;
+      yield {
+        entries: batch.followsOmission ? entries.map(({ content }) => ({ offset: reached, content })) : entries,
+        reached,
+      };
     }
   }
 

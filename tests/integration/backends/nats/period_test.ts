@@ -10,6 +10,7 @@ import type { RawBus, RawEvent, RawSubscribeOptions } from "../../../../lib/back
 import type { Published } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -140,6 +141,34 @@ testOnNats("a subscription to the latest events of an empty stream returns the f
   await events.ready;
   await publishAll(bus, "b=1", "a=2");
   assert.deepEqual(await takeTexts(events, 1), ["2"]);
+});
+
+testOnNats(
+  "a subscription to the latest events gets one that comes just after it has found none",
+  STREAM,
+  async (bus) => {
+    const { countPending } = StreamReplay.prototype;
+    let publishing: Promise<unknown> | undefined;
+    using _ = replaceMethod(StreamReplay.prototype, "countPending", async function (this: StreamReplay) {
+      const count = await countPending.call(this);
+      await (publishing ??= publishAll(bus, "a.1=1"));
+      return count;
+    });
+    await using events = bus.subscribe("a.*", { ...REJECT_ON_LOSS, from: "latest" });
+    await events.ready;
+    await publishAll(bus, "a.2=2");
+    assert.deepEqual(await takeTexts(events, 1), ["1"]);
+  },
+);
+
+testOnNats("a replay with a wildcard returns all events after an event, among many topics", STREAM, async (bus) => {
+  // NATS 2.9 then often counts too few events for the consumer.
+  const topics = [...Array(200).keys(), 0, 200].map((number) => `lamp.${number}`);
+  const published = await Promise.all(topics.map((topic) => bus.publish(topic, "")));
+  for (let at = 0; at < topics.length; at += 5) {
+    const events = await readAll(bus, "lamp.*", { from: { after: published[at].id }, until: "now" });
+    assert.deepEqual(events.map(({ topic }) => topic), topics.slice(at + 1));
+  }
 });
 
 testOnNats("a subscription since a time returns the events dated from it on, then live ones", STREAM, async (bus) => {
