@@ -8,6 +8,7 @@ import { type Backend, defineStoringBackend, type StoringBackend } from "./backe
 import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";
 import { testGaps } from "./gaps.ts";
+import { testLatest } from "./latest.ts";
 import { testModel } from "./model/property.ts";
 import { testPeriods } from "./periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
@@ -49,6 +50,7 @@ export function testBackend(subject: Backend | Omit<StoringBackend, "open">, opt
   testLiveFeatures(backend, options);
   testPeriods(backend);
   testGaps(backend);
+  testLatest(backend, { hasRetained: !skip.includes("retained") });
   if (!skip.includes("retained")) testRetainedAfterRemoval(backend, { hasDelayedEvents: !skip.includes("delayed") });
 }
 

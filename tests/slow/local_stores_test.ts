@@ -1,4 +1,5 @@
 /** The longer parts of the conformance suite on a directory and on a SQLite bus. */
+import { testLatest } from "../../lib/conformance/latest.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
 import { testGroupFilters, testOrderedWork } from "../../lib/conformance/work.ts";
@@ -10,3 +11,6 @@ for (const store of defineLocalStores()) {
   testOrderedWork(store);
   testRetainedAfterRemoval(store);
 }
+
+// These tests publish thousands of events.
+for (const store of defineLocalStores({ sync: false })) testLatest(store);

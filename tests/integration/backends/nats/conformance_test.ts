@@ -5,6 +5,7 @@ import { defineStoringBackend, testOn } from "../../../../lib/conformance/backen
 import { testDelayedEvents } from "../../../../lib/conformance/delayed.ts";
 import { testEvents } from "../../../../lib/conformance/events.ts";
 import { testGaps } from "../../../../lib/conformance/gaps.ts";
+import { testLatest } from "../../../../lib/conformance/latest.ts";
 import { testModel } from "../../../../lib/conformance/model/property.ts";
 import { testPeriods } from "../../../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../../../lib/conformance/retained.ts";
@@ -32,6 +33,7 @@ const jetStream = defineStoringBackend("a NATS stream", async (stack) => {
 testEvents(jetStream);
 testPeriods(jetStream);
 testGaps(jetStream);
+testLatest(jetStream);
 testModel(jetStream);
 testRetained(jetStream);
 testRetainedAfterRemoval(jetStream, { hasDelayedEvents: NatsServer.hasSchedules });
