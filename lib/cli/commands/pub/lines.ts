@@ -5,7 +5,7 @@
  */
 import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
-import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { type CopyTest, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
@@ -14,6 +14,7 @@ import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
 import { logLine } from "../../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../../signals.ts";
+import { createCopyTest } from "./equal_lines.ts";
 
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
@@ -99,7 +100,8 @@ async function createLineParser(
   if (values.lines) return (payload) => ({ topic, payload, headers, ...getTiming?.() });
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
-  if (bus === undefined || bus.capabilities.headers) return parseJsonLine;
+  const isCopy = createCopyTest();
+  if (bus === undefined || bus.capabilities.headers) return (line) => parseJsonLine(line, isCopy);
   // Each line of `ollie sub` has a time, which this bus cannot carry.
   return (line) => {
     const event = parseJsonLine(line);
@@ -112,8 +114,8 @@ async function createLineParser(
  *
  * @throws {EventLineError} If it is not an event.
  */
-function parseJsonLine(line: Uint8Array): SeriesEvent {
+function parseJsonLine(line: Uint8Array, isCopy?: CopyTest): SeriesEvent {
   const text = tryDecodeText(line);
   if (text === undefined) throw new EventLineError("the line is not UTF-8: put a binary payload into payload_base64");
-  return parseEventLine(text);
+  return parseEventLine(text, isCopy);
 }

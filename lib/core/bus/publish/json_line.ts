@@ -26,13 +26,17 @@ const TIME_EXPECTED = "a time such as 2026-12-01T08:00:00Z";
 const TTL_EXPECTED = 'a length of time such as "30s"';
 const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
 
+/** Whether a line with an `id` and a time may repeat a stored event. */
+export type CopyTest = (id: unknown, event: SeriesEvent) => boolean;
+
 /**
- * Parses a line. A line with an `id` and a time is a copy of a stored event. Unknown fields are ignored.
+ * Parses a line. Unknown fields are ignored.
  *
+ * @param isCopy decides for each line with an `id` and a time `@default` all such lines are copies
  * @returns the event; its topic has not been checked
  * @throws {EventLineError} If the line is not JSON, or a field is missing or wrong.
  */
-export function parseEventLine(line: string): SeriesEvent {
+export function parseEventLine(line: string, isCopy: CopyTest = () => true): SeriesEvent {
   let parsed: unknown;
   try {
     parsed = parsePlainJson(line);
@@ -55,13 +59,12 @@ export function parseEventLine(line: string): SeriesEvent {
   if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
   const content = extractLineContent(line, fields, addPriorityHeader(topic, { headers, priority }));
   const timeName = original_time === time ? "time" : "original_time";
-  return {
+  const event: SeriesEvent = {
     topic,
     payload: content.payload,
     ...via === undefined ? {} : { via },
     ...content.headers === undefined ? {} : { headers: content.headers },
     ...original_time !== undefined && { time: parseField(timeName, original_time, normalizeTime, TIME_EXPECTED) },
-    ...original_time !== undefined && id !== undefined && id !== null && { copy: true },
     ...key !== undefined && { key },
     ...producer && { producer },
     ...due !== undefined && { due: parseField("due", due, parseDue, "a time, or a length of time such as 10m") },
@@ -69,6 +72,8 @@ export function parseEventLine(line: string): SeriesEvent {
     ...cron !== undefined && { cron: parseField("cron", cron, String, 'a text such as "0 3 * * *"') },
     ...tz !== undefined && { timeZone: parseField("tz", tz, String, 'a text such as "Europe/Berlin"') },
   };
+  const hasIdentity = original_time !== undefined && id !== undefined && id !== null;
+  return hasIdentity && isCopy(id, event) ? { ...event, copy: true } : event;
 }
 
 /**

@@ -45,6 +45,15 @@ Deno.test("a copy by JSON lines has each event once, with its time, topic, heade
 });
 
 for (const store of ["", "sqlite:"]) {
+  Deno.test(`equal lines with different ids are different events on ${store || "a directory"}`, async () => {
+    using directory = temporaryDirectory();
+    const bus = `${store}${directory.path}/bus`;
+    const rows = [[101, "tea"], [102, "coffee"], [101, "tea"], [103, "coffee"]]
+      .map(([id, payload]) => JSON.stringify({ id, time: "2020-12-01T09:00:00Z", topic: "sale", payload }));
+    assert.equal((await callOllie(["pub", "--json", bus], { stdin: rows.join("\n") })).code, 0);
+    assert.equal((await callOllie(["events", bus])).stdout, "tea\ncoffee\ncoffee\n");
+  });
+
   for (const way of ["directly", "through a hub", "through 9P"]) {
     Deno.test(`only a line with an id is a repeat, ${way} on ${store || "a directory"}`, async () => {
       using directory = temporaryDirectory();
