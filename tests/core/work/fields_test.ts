@@ -38,7 +38,10 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
   const file = await client.open("work/g", "readwrite");
   await file.write(new TextEncoder().encode(Object.entries(fields).map((pair) => pair.join("=")).join(" ")));
   await bus.publish("a", "x");
-  await (await fetch(`${hub.url}/work/g?${new URLSearchParams(fields)}`, { method: "POST" })).text();
+  const { limit, ...others } = fields;
+  await (await fetch(`${hub.url}/work/g?${new URLSearchParams({ ...others, "group-limit": limit })}`, {
+    method: "POST",
+  })).text();
 
   const rate = { jobs: 10, periodMs: 60_000 };
   const options = {
