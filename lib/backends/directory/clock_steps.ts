@@ -33,7 +33,7 @@ import {
   systemClock,
 } from "../../platform/time/clock.ts";
 import { isEventName, toLowerBoundKey, toSortKey } from "../store/event_name.ts";
-import { checkSubdirectory } from "./layout.ts";
+import { checkSubdirectory, statForUsers } from "./layout.ts";
 
 const FILE_NAME = "clock-steps";
 
@@ -198,7 +198,7 @@ function recordStep(busPath: string, clock: Clock): void {
     else if (time !== date) text += `${time} ${date}\n`;
   }
   if (lastDate === "") return;
-  const permissions = inheritPermissions(Deno.statSync(busPath), "file");
+  const permissions = inheritPermissions(statForUsers(busPath), "file");
   using file = writeFileAtomically(`${busPath}/${FILE_NAME}`, text, permissions, "replace");
   const end = new Date(parseEpochMs(`${lastDate.replace(",", ".")}Z`) + 1);
   file.utimeSync(end, end);

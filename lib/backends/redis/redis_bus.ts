@@ -27,7 +27,7 @@ import { ChannelReader } from "./channels/reader.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
 import { replyToText } from "./reply.ts";
-import { checkFormat, checkWritable, sendIfPermitted } from "./stream/checks.ts";
+import { checkFormat, checkUsable, sendIfPermitted } from "./stream/checks.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
 import { followStream, RedisLog } from "./stream/log.ts";
@@ -219,7 +219,7 @@ export class RedisBus extends AbstractBus {
   override async ping(): Promise<void> {
     await this.#connect();
     if (this.#stream === undefined) await sendIfPermitted(this.#server, ["PING"]);
-    else await checkWritable(this.#server, this.#stream.keys);
+    else await checkUsable(this.#server, this.#stream.keys);
   }
 
   /** Checks that the server has memory for an event of the stream. */

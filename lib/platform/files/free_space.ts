@@ -26,7 +26,7 @@ export function measureDisk(path: string): DiskSpace | undefined {
 }
 
 /** Whether the file system of a path is known to have no free block. Root may still be able to write. */
-export function isDiskFull(path: string): boolean {
+export function hasNoFreeBlock(path: string): boolean {
   return measureDisk(path)?.freeBytes === 0;
 }
 

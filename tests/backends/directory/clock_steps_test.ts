@@ -133,3 +133,23 @@ for (const limits of [{ keepPerTopic: 1 }, { keep: 0, keepLatest: true }, { olde
     assert.equal(await readState(0, path), "closed");
   });
 }
+
+Deno.test("a server's check that it can write hides no step of the clock", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await publishAt(1200, path, "valve", "open");
+  await using bus = new DirectoryBus(path);
+  await bus.checkWritable(true);
+  await publishAt(0, path, "valve", "closed");
+  await publishAt(1500, path, "sensor", "21");
+  assert.equal(await readState(1510, path), "closed");
+});
+
+Deno.test("the record of a step is private in a private bus", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.chmodSync(path, 0o755);
+  await publishAt(1200, path, "valve", "open");
+  await publishAt(0, path, "valve", "closed");
+  assert.equal(Number(Deno.statSync(`${path}/clock-steps`).mode) & 0o077, 0);
+});

@@ -6,8 +6,9 @@
  *
  * @module
  */
-import { isDiskFull, writeProbeFile } from "../../../platform/files/free_space.ts";
+import { hasNoFreeBlock, writeProbeFile } from "../../../platform/files/free_space.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { DirectoryClock } from "../clock_steps.ts";
 import { checkSubdirectory } from "../layout.ts";
 
 /** The probes of one bus. */
@@ -24,13 +25,15 @@ export class WriteProbe {
   async check(busPath: string, hasFailed: boolean): Promise<void> {
     const busInfo = ignoreNotFound(() => Deno.statSync(busPath));
     if (busInfo === undefined) return;
-    const isSuspect = hasFailed || isDiskFull(busPath);
+    const isSuspect = hasFailed || hasNoFreeBlock(busPath);
     // Readers watch `events/`. With `tmp/` first, it usually needs no file.
     for (const part of ["tmp", "events", "headers", "via"] as const) {
       const info = ignoreNotFound(() => checkSubdirectory(busPath, part));
       const { dev, uid, gid, mode } = info ?? busInfo;
       const kind = `${dev} ${uid} ${gid} ${mode}`;
       if (!isSuspect && this.#writableKinds.has(kind)) continue;
+      // The probe's file would hide a step of the clock.
+      if (part === "events") new DirectoryClock({ path: busPath, name: busPath }).detectStep();
       await writeProbeFile(info === undefined ? busPath : `${busPath}/${part}`, { sync: hasFailed });
       this.#writableKinds.add(kind);
     }

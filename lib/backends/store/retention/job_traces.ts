@@ -11,7 +11,7 @@ import { compileFilters } from "../../../core/filter/filter.ts";
 import { ANNOUNCEMENT_PREFIX, isAnnouncement } from "../../../core/work/announcements.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import type { EventTable, Row } from "../event_table.ts";
+import { type EventTable, MAX_SEQ, type Row } from "../event_table.ts";
 import type { Steps } from "../steps.ts";
 import { searchPage } from "../table_pages.ts";
 import { RESTART_REASON } from "../work/job_tables.ts";
@@ -54,7 +54,7 @@ export class JobTraces {
    */
   *findEvents(table: EventTable, load: (row: Row) => RawEvent | undefined): Steps<Row[]> {
     const filters = [`${ANNOUNCEMENT_PREFIX}>`, ...this.#replyTopics.size > 0 ? [`${REPLY_PREFIX}>`] : []];
-    const query = { filters, upTo: table.head().seq, removedAfter: Number.MAX_SAFE_INTEGER, limit: PRUNE_BATCH_SIZE };
+    const query = { filters, upTo: table.head().seq, removedAfter: MAX_SEQ, limit: PRUNE_BATCH_SIZE };
     const found: Row[] = [];
     for (
       let rows: Row[] = [];

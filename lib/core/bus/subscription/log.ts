@@ -139,7 +139,7 @@ export interface EventReference extends EventKey {
   /** Length of the payload, if the log knows it. A server loads a large event only when it has time to send it. */
   readonly bytes?: number | undefined;
   /**
-   * Is called if the event was removed, where a later event of its topic may take its place and its offset.
+   * Finds the later event of the topic that takes a removed event's place and offset.
    *
    * @returns that event; a tombstone without this method if there is none; `undefined` if the topic was cleared
    */

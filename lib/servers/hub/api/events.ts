@@ -400,7 +400,7 @@ export const SUBSCRIBE = {
   params: v.object({
     filter: describe(
       v.string(),
-      "`*` matches one segment, `name:*` any id, and a last `>` (`%3E`) the rest.",
+      "`*` matches one segment, a last `*` also its whole id, `name:*` any id, and a last `>` (`%3E`) the rest.",
       "order.>",
     ),
   }),
