@@ -5,11 +5,11 @@ import { take, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const DOCUMENT = Deno.readTextFileSync(new URL("../../../../docs/reference/redis.md", import.meta.url));
-const [, RIGHTS = ""] = /^redis-cli (ACL SETUSER .*)$/m.exec(DOCUMENT) ?? [];
+const [, RIGHTS = ""] = /^echo "(ACL SETUSER .*)"/m.exec(DOCUMENT) ?? [];
 
 Deno.test("a user with the documented rights can use one bus, and no other", async () => {
   await using server = await TestRedis.start();
-  assert.equal(await server.run(...RIGHTS.replaceAll("'", "").split(" ")), "OK");
+  assert.equal(await server.run(...RIGHTS.split(" ")), "OK");
   const login = "ollie:secret@";
   await using bus = new RedisBus(server.url("app", login), { retention: { keep: 2 }, channels: true });
   await bus.identity();
@@ -29,7 +29,7 @@ Deno.test("a user with the documented rights can use one bus, and no other", asy
 
 Deno.test("an event whose channel the ACL refuses is stored once, and others are published", async () => {
   await using server = await TestRedis.start();
-  await server.run(...RIGHTS.replaceAll("'", "").replace("&*", "&fine").split(" "));
+  await server.run(...RIGHTS.replace("&*", "&fine").split(" "));
   await using bus = new RedisBus(server.url("app", "ollie:secret@"), { channels: true });
   const [first, second, third] = await Promise.allSettled(["fine", "odd", "fine"].map((n) => bus.publish(n, "")));
   assert.deepEqual([first.status, third.status], ["fulfilled", "fulfilled"]);
@@ -40,8 +40,8 @@ Deno.test("an event whose channel the ACL refuses is stored once, and others are
 
 Deno.test("a user with the documented rights to channels can use these, and no others", async () => {
   await using server = await TestRedis.start();
-  const [, rights = ""] = /^redis-cli (ACL SETUSER sensors .*)$/m.exec(DOCUMENT) ?? [];
-  assert.equal(await server.run(...rights.replaceAll("'", "").split(" ")), "OK");
+  const [, rights = ""] = /^echo "(ACL SETUSER sensors .*)"/m.exec(DOCUMENT) ?? [];
+  assert.equal(await server.run(...rights.split(" ")), "OK");
   await using bus = new RedisBus(server.url("", "sensors:secret@"));
   await bus.identity();
   await using events = bus.subscribe(["color", "sensor.>", "sensor.1"]);

@@ -105,8 +105,8 @@ Deno.test("a login is for the primary server, and for a Sentinel that has the us
   };
   await publish("me:secret@");
   const document = Deno.readTextFileSync(new URL("../../../../docs/reference/redis.md", import.meta.url));
-  const [, rights = ""] = /^redis-cli -p 26379 ACL SETUSER ollie (.*)$/m.exec(document) ?? [];
-  assert.equal(await sentinel.run("ACL", "SETUSER", "me", ...rights.replaceAll("'", "").split(" ")), "OK");
+  const [, rights = ""] = /^echo "ACL SETUSER ollie (.*)" \| redis-cli -p 26379$/m.exec(document) ?? [];
+  assert.equal(await sentinel.run("ACL", "SETUSER", "me", ...rights.split(" ")), "OK");
   await sentinel.run("ACL", "SETUSER", "default", "off");
   await publish("me:secret@");
   assert.equal(await server.run("-n", "2", "XLEN", "app"), "2");
