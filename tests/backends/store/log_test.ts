@@ -211,6 +211,20 @@ Deno.test("a resumable read of the latest events lists a topic that is replaced 
   assert.deepEqual(reader.positions, Array(2).fill(`${reader.head.epoch}.2.0`));
 });
 
+Deno.test("a read of the latest events lists a topic that is replaced while it searches for another one", async () => {
+  using reader = new Reader("a", "b");
+  const { table } = reader;
+  const replace = (topic: string, seq: number) => (table.append(topic), table.remove(seq));
+  const findRemovedSince = table.findRemovedSince.bind(table);
+  const hook = replaceMethod(table, "findRemovedSince", (seq) => {
+    hook[Symbol.dispose]();
+    replace("b", 2);
+    return findRemovedSince(seq);
+  });
+  // The subscription asks for the successor of a tombstone.
+  assert.equal(await reader.subscribe({ from: "latest", beforeStart: () => replace("a", 1) }), "(b2) a3");
+});
+
 Deno.test("each kind of read reports a tombstone beyond its end once", async () => {
   for (const isResumable of [false, true]) {
     for (const [isLive, expected] of [[false, "a1 b2 (c3) e5 f6 (d8)"], [true, "a1 b2 (c3) e5 f6 g7 (d8)"]] as const) {
