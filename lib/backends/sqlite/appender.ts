@@ -6,7 +6,6 @@
  *
  * @module
  */
-import type { SQLInputValue } from "node:sqlite";
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
@@ -19,12 +18,9 @@ import { Ledger, type NewEvent } from "../store/ledger.ts";
 import { Producers, type Receipt, type SavedProducer } from "../store/producers.ts";
 import type { DatabaseTable } from "./schema.ts";
 
-/** How far one query searches for the end of a series of taken times, in nanoseconds. */
-const MAX_SHIFT_NS = 999_999n;
-
-/** Finds the last stored key between two texts. */
-const FIND_LAST =
-  "SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0 ORDER BY key DESC LIMIT 1";
+/** Finds the names of the topics that have a stored key between two texts. */
+const FIND_TOPICS = `SELECT name FROM log INDEXED BY by_key JOIN topics ON topics.id = log.topic
+  WHERE key BETWEEN ? AND ? AND removed = 0`;
 
 /** Finds the last stored key between two texts that has a topic and a payload. */
 const FIND_LAST_EQUAL = `SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0
@@ -52,6 +48,8 @@ export class Appender {
   #rows: NewRow[] = [];
   /** The runs of producers among the rows that have yet to be inserted. */
   #runs: { id: string; sequence: number; oldest: number; firstSeq: number; events: number }[] = [];
+  /** The encoded topics of the times that the transaction has looked up. Thousands of topics can share one date. */
+  readonly #topicsByTime = new Map<string, Set<string>>();
   #seq = 0;
   /** The time of the next event, in nanoseconds since 1970. */
   #nextTimeNs = 0n;
@@ -77,6 +75,7 @@ export class Appender {
     const events = this.#events = [];
     [this.#rows, this.#seq, this.#maxKey, this.#hasUnloggedProgress] = [[], after, maxKey, false];
     this.#runs = [];
+    this.#topicsByTime.clear();
     this.#nextTimeNs = systemClock();
     // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
     // wrong.
@@ -124,32 +123,50 @@ export class Appender {
     const duplicate = event.copy ? this.#findEqual(event, ownTime) : undefined;
     if (duplicate !== undefined) return { id: duplicate, time: ownTime };
     // Links and imports would merge equal events of one time.
-    const time = event.copy ? ownTime : this.#findFreeTime(ownTime);
+    const time = event.copy ? ownTime : this.#findFreeTime(event.topic, ownTime);
     const id = formatCopyId(time, this.#seq + 1);
     this.#addRow(event, id, time, Date.now());
+    this.#topicsByTime.get(time)?.add(encodeTopic(event.topic));
     return { id, time };
   }
 
   /** Returns the id of the last event with a time, and with the same topic and payload. */
   #findEqual({ topic, payload }: NewEvent, time: string): string | undefined {
-    return this.#findLastId(FIND_LAST_EQUAL, time, time, encodeTopic(topic), payload);
-  }
-
-  /** Returns a time if no event has it, and otherwise the nanosecond after the events that follow it closely. */
-  #findFreeTime(time: string): string {
-    for (let taken; (taken = this.#findLastId(FIND_LAST, time, time)) !== undefined;) {
-      const last = this.#findLastId(FIND_LAST, time, formatTime(parseEpochNs(time) + MAX_SHIFT_NS)) ?? taken;
-      time = formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n);
-    }
-    return time;
-  }
-
-  /** Runs a query for a key between two times, inclusive, and returns its id. */
-  #findLastId(query: string, earliest: string, latest: string, ...values: SQLInputValue[]): string | undefined {
-    const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
-    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#insertRows();
-    const key = this.#sql.get<{ key: string }>(query, low, high, ...values)?.key;
+    const values = [...this.#prepareKeyRange(time), encodeTopic(topic), payload];
+    const key = this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
     return key && DATABASE_ID_FORMAT.toId(key);
+  }
+
+  /**
+   * Returns a time if no event of a topic has it, and otherwise the end of the taken nanoseconds that follow it. An
+   * import may have taken thousands, so this doubles its steps, and then bisects the last one.
+   */
+  #findFreeTime(topic: string, time: string): string {
+    if (!this.#isTaken(topic, time)) return time;
+    const startNs = parseEpochNs(time);
+    const isTaken = (shift: bigint) => this.#isTaken(topic, formatTime(startNs + shift));
+    let [taken, free] = [0n, 1n];
+    while (isTaken(free)) [taken, free] = [free, 2n * free];
+    while (free - taken > 1n) {
+      const middle = (taken + free) / 2n;
+      if (isTaken(middle)) taken = middle;
+      else free = middle;
+    }
+    return formatTime(startNs + free);
+  }
+
+  #isTaken(topic: string, time: string): boolean {
+    const topics = this.#topicsByTime.get(time) ??
+      new Set(this.#sql.allArrays<[string]>(FIND_TOPICS, ...this.#prepareKeyRange(time)).flat());
+    this.#topicsByTime.set(time, topics);
+    return topics.has(encodeTopic(topic));
+  }
+
+  /** Returns the bounds of the keys with a time. Inserts the pending rows if a query of that range needs them. */
+  #prepareKeyRange(time: string): [low: string, high: string] {
+    const low = DATABASE_ID_FORMAT.toKeyPrefix(time);
+    if (this.#rows.some(({ key }) => key.startsWith(low))) this.#insertRows();
+    return [low, `${low}~`];
   }
 
   /** Records that the last row is an event of a producer. */

@@ -117,9 +117,7 @@ export class BusModel {
 
     assert(!this.stored.some((event) => event.id === id), "a new event has a new id");
     if (draft.time !== undefined && this.capabilities.backdating) {
-      const isTaken = this.stored.some((event) =>
-        event.time === draft.time && (event.draft.topic === draft.topic || !isCopy(draft))
-      );
+      const isTaken = this.stored.some((event) => event.time === draft.time && event.draft.topic === draft.topic);
       assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
     }
     const event = { id, time, draft, isRemoved: false };

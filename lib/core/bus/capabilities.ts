@@ -20,7 +20,7 @@ export interface Capabilities {
    * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload
    * then identify a stored event: a `copy` without a `key` is not stored again.
    *
-   * A backdated event may overtake events that no subscriber has seen. If a stored event has its time, it may get a
+   * A backdated event may overtake events that no subscriber has seen. If a stored event has its time and topic, it may get a
    * later nanosecond. If a removed event had its time and topic, it may get that id, and count as handled already.
    */
   readonly backdating: boolean;
