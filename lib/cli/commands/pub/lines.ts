@@ -14,7 +14,7 @@ import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
 import { logLine } from "../../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../../signals.ts";
-import { createCopyTest } from "./equal_lines.ts";
+import { createCopyTest, createTimeShifter } from "./equal_lines.ts";
 
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
@@ -101,7 +101,9 @@ async function createLineParser(
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
   const isCopy = createCopyTest();
-  if (bus === undefined || bus.capabilities.headers) return (line) => parseJsonLine(line, isCopy);
+  if (bus === undefined || bus.capabilities.backdating) return (line) => parseJsonLine(line, isCopy);
+  const shiftTime = createTimeShifter();
+  if (bus.capabilities.headers) return (line) => shiftTime(parseJsonLine(line, isCopy));
   // Each line of `ollie sub` has a time, which this bus cannot carry.
   return (line) => {
     const event = parseJsonLine(line);

@@ -149,3 +149,19 @@ testOnNats(
     );
   },
 );
+
+testOnNats(
+  "a link copies each of the equal rows that were imported into a stream",
+  { jetStream: true },
+  async (server, directory) => {
+    const sales = ["coffee", "tea", "coffee", "coffee", "last"];
+    const stdin = sales.map((payload) => JSON.stringify({ topic: "sale", time: "2020-01-01T00:00:00Z", payload })).join(
+      "\n",
+    );
+    assert.equal((await ollie(["pub", "--json", server.url()], { stdin })).code, 0);
+    await using _link = await Running.link("--cursor", `${directory}/cursor`, server.url(), `${directory}/copy`);
+    const readCopy = async () => (await ollie(["events", `${directory}/copy`])).stdout.match(/.+/g) ?? [];
+    await until("the last copy", async () => (await readCopy()).some((text) => text === "last"));
+    assert.deepEqual(await readCopy(), sales);
+  },
+);
