@@ -13,3 +13,8 @@ export async function pruneDatabase(path: string, options: PruneOptions): Promis
   await using bus = new SqliteBus(path);
   return await bus.prune(options);
 }
+
+/** Returns the headers of a request as `bus.request` makes them, for one that no process awaits. */
+export function createRequestHeaders(): Record<string, string> {
+  return { "reply-to": `reply.${crypto.randomUUID().replaceAll("-", "")}`, "ttl-ms": "3600000" };
+}

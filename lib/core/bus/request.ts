@@ -162,6 +162,16 @@ export async function reply<Value>(
   return true;
 }
 
+/**
+ * Returns the topic of a request's answer, if {@linkcode request} has made it for that request alone. Another requester
+ * may use one topic for all its answers, as a client of MQTT does with correlation data.
+ */
+export function findExclusiveReplyTopic(headers: EventHeaders | undefined): string | undefined {
+  const topic = headers?.[REPLY_TO];
+  const isGenerated = isReplyTopic(topic) && /[\da-f]{32}$/.test(topic) && readTtlMs(headers) !== undefined;
+  return isGenerated && headers?.["correlation-data"] === undefined ? topic : undefined;
+}
+
 function isReplyTopic(topic: string | undefined): topic is `reply.${string}` {
   return topic?.startsWith(REPLY_PREFIX) ?? false;
 }

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { REPLY_TO } from "../../../core/bus/request.ts";
+import { findExclusiveReplyTopic } from "../../../core/bus/request.ts";
 import { findExpiry } from "../../../core/event/headers.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
@@ -30,7 +30,7 @@ export interface EventSummary extends Pick<StreamMessage, "sequence" | "storedAt
   readonly expires: number;
   /** When the event was first published. That is before `storedAt` if it was imported, copied or moved. */
   readonly time: string;
-  /** The topic on which a request asks for its reply. */
+  /** The topic of the reply to a request, if no other request has it. */
   readonly replyTo: string | undefined;
 }
 
@@ -166,7 +166,7 @@ export async function* readSummaries(
       const length = Number(lines.findLast(([name]) => name === SIZE_HEADER)?.[1] ?? 0);
       const size = measureStoredEvent({ topic, headers, via, payload: { length } });
       const [time, expires] = [event.originalTime ?? event.time, findExpiry(event) ?? Infinity];
-      return { sequence, storedAt, topic, size, expires, time, replyTo: headers?.[REPLY_TO] };
+      return { sequence, storedAt, topic, size, expires, time, replyTo: findExclusiveReplyTopic(headers) };
     });
   }
 }

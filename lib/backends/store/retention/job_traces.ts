@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { REPLY_TO } from "../../../core/bus/request.ts";
+import { findExclusiveReplyTopic } from "../../../core/bus/request.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { decodeTopic, REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
@@ -44,7 +44,8 @@ export class JobTraces {
 
   /** Records an erased event. Only its header links a request to its reply. */
   addErased(headers: RawEvent["headers"]): void {
-    if (headers?.[REPLY_TO] !== undefined) this.#replyTopics.add(headers[REPLY_TO]);
+    const topic = findExclusiveReplyTopic(headers);
+    if (topic !== undefined) this.#replyTopics.add(topic);
   }
 
   /**

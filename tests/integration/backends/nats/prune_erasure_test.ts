@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
+import { createRequestHeaders } from "../../../support/prune.ts";
 import { storedTexts, takeJob } from "../../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -9,7 +10,7 @@ const STREAM = { stream: "EVENTS" };
 
 testOnNats("an erasure removes the replies to its requests", STREAM, async (bus, server) => {
   for (const user of ["ann", "bob"]) {
-    await bus.publish(`user.${user}`, user, { headers: { "reply-to": `reply.${user}` } });
+    await bus.publish(`user.${user}`, user, { headers: createRequestHeaders() });
   }
   await ollie(["work", "-g", "g", "-e", "user.>", "--reply", "--drain", server.url(), "--", "cat"]);
   for (const dryRun of [true, false]) {

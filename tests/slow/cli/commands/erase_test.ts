@@ -5,6 +5,7 @@ import { nameAt } from "../../../backends/directory/bus_files.ts";
 import { readTexts, runSql } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie, shell, succeed } from "../../../support/ollie.ts";
+import { createRequestHeaders } from "../../../support/prune.ts";
 import { REJECT_ON_LOSS, takeJob, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -119,12 +120,21 @@ for (
 
   test("an erasure removes the replies to its requests", async (bus, address, directory) => {
     for (const user of ["ann", "bob"]) {
-      await bus.publish(`user:${user}`, `${user}-secret`, { headers: { "reply-to": `reply.${user}` } });
+      await bus.publish(`user:${user}`, `${user}-secret`, { headers: createRequestHeaders() });
     }
     await ollie(["work", "-g", "g", "-e", "user:*", "--reply", "--drain", address, "--", "cat"]);
     assert.match(await succeed(...ERASE, address), /^removed 2 events/);
     assert.equal(await findFiles("ann-secret", directory), "");
     assert.deepEqual(await readTexts(bus), ["bob-secret", "bob-secret"]);
+  });
+
+  test("an erasure keeps the replies on a topic that several requests share", async (bus, address) => {
+    for (const user of ["ann", "bob"]) {
+      await bus.publish(`user:${user}`, user, { headers: { "reply-to": "reply.all" } });
+    }
+    await ollie(["work", "-g", "g", "-e", "user:*", "--reply", "--drain", address, "--", "cat"]);
+    await succeed(...ERASE, address);
+    assert.equal(await succeed("events", "-e", "reply.all", address), "ann\nbob\n");
   });
 
   test("--keep 0 --force fails until a running job has ended", async (bus, address, directory) => {
