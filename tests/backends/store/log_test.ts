@@ -211,7 +211,7 @@ Deno.test("a resumable read of the latest events lists a topic that is replaced 
   assert.deepEqual(reader.positions, Array(2).fill(`${reader.head.epoch}.2.0`));
 });
 
-Deno.test("a read of the latest events lists a topic that is replaced while it searches for another one", async () => {
+Deno.test("a read of the latest events lists a topic that is replaced twice during the search for another", async () => {
   using reader = new Reader("a", "b");
   const { table } = reader;
   const replace = (topic: string, seq: number) => (table.append(topic), table.remove(seq));
@@ -219,10 +219,11 @@ Deno.test("a read of the latest events lists a topic that is replaced while it s
   const hook = replaceMethod(table, "findRemovedSince", (seq) => {
     hook[Symbol.dispose]();
     replace("b", 2);
+    replace("b", 5);
     return findRemovedSince(seq);
   });
   // The subscription asks for the successor of a tombstone.
-  assert.equal(await reader.subscribe({ from: "latest", beforeStart: () => replace("a", 1) }), "(b2) a3");
+  assert.equal(await reader.subscribe({ from: "latest", beforeStart: () => replace("a", 1) }), "(b5) a3");
 });
 
 Deno.test("each kind of read reports a tombstone beyond its end once", async () => {
