@@ -1,6 +1,8 @@
 /** What a client sends again after a reconnect, and when it reports that the hub may have stored an event. */
 import assert from "node:assert/strict";
 import { HubBus } from "../../../lib/backends/mod.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
+import { loadWs } from "../../../lib/platform/network/ws_loader.ts";
 import { CLOSE_UNAUTHORIZED, LOGIN_REFUSED_REASON } from "../../../lib/protocols/hub/close_codes.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { type Asked, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
@@ -84,16 +86,19 @@ Deno.test("a client does not send an event again to a server without extensions"
   await using hub = new ScriptedHub({ answer: null, echoes: true });
   await using recorder = new Recorder(hub.url, { timing: { negotiateMs: 1 } });
   // The socket closes while its buffer seems to have the event.
-  const { get } = Object.getOwnPropertyDescriptor(WebSocket.prototype, "bufferedAmount") ?? {};
-  Object.defineProperty(WebSocket.prototype, "bufferedAmount", { get: () => 1 });
+  const { prototype } = (await loadWs()).WebSocket;
+  const { get } = Object.getOwnPropertyDescriptor(prototype, "bufferedAmount") ?? {};
+  Object.defineProperty(prototype, "bufferedAmount", { get: () => 1 });
   try {
     const published = recorder.client.events.publish("n", ENVELOPE);
     const peer = await hub.next();
     await peer.next();
+    // The client looks at the buffer meanwhile.
+    await sleep(20);
     peer.close(1001);
     await assert.rejects(published, { code: "unknown-outcome", message: /may have arrived/ });
   } finally {
-    Object.defineProperty(WebSocket.prototype, "bufferedAmount", { get });
+    Object.defineProperty(prototype, "bufferedAmount", { get });
   }
 });
 
