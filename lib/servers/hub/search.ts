@@ -58,7 +58,10 @@ export class ReplaySearch {
   }
 }
 
-/** Returns up to `limit` jobs that have each word of `search`. A preview shows a match, or else the payload's start. */
+/**
+ * Returns up to `limit` jobs that have each word of `search` in their topic, payload or last failure. A preview shows a
+ * match in the payload, or else its start.
+ */
 export async function searchJobs(
   payloads: AsyncIterable<[JobStatus, Uint8Array | undefined]>,
   search: string,
@@ -71,7 +74,8 @@ export async function searchJobs(
     const text = payload && tryDecodeUtf8(payload);
     let index = 0;
     for (const pattern of patterns) {
-      if (index >= 0 && !pattern.test(job.topic)) index = await findSearchTerm(text ?? "", pattern);
+      if (index < 0 || pattern.test(job.topic) || pattern.test(job.reason ?? "")) continue;
+      index = await findSearchTerm(text ?? "", pattern);
     }
     if (index >= 0) found.push({ ...job, preview: text && cutPreview(text, index) });
     if (found.length >= limit) break;

@@ -359,7 +359,7 @@ export const LIST_JOBS = {
     order: v.optional(describe(createEnumParameter(["oldest", "newest"]), "The event that comes first."), "oldest"),
     search: describeOptional(
       v.pipe(v.string(), v.maxLength(MAX_SEARCH_TERM_LENGTH, `at most ${MAX_SEARCH_TERM_LENGTH} characters`)),
-      "Words that a job has in its topic or payload, in upper or lower case. Adds `preview`, even if it is empty.",
+      "Words that a job has in its topic, payload or `reason`, in any case. Adds `preview`, even if it is empty.",
     ),
   }),
   responses: {

@@ -133,6 +133,15 @@ Deno.test("the payload of a job is a download, whatever type its event declares"
   );
 });
 
+Deno.test("a search finds a job by the text of its failure", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "cat", "dog");
+  await using jobs = hub.bus.work("g");
+  await (await next(jobs)).fail("exit status 1\nNo disk");
+  const { text } = await hub.ask("GET", "/g?search=no+DISK+cat");
+  assert.deepEqual(JSON.parse(text).map(({ preview }: { preview: string }) => preview), ["cat"]);
+});
+
 Deno.test("a search does not count the jobs that its client may not read towards its limit", async () => {
   await using hub = await Served.start({ tokens: await Tokens.parse("s3cret bob sub=image.old work=g\n") });
   await hub.publishTo("g", "cat");
