@@ -6,7 +6,7 @@
 import { copyString } from "../platform/encoding/bytes.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import type { PageEvent } from "./events/ring.ts";
-import type { ReadStored } from "./events/stored.ts";
+import type { Span, Tally } from "./events/scan.ts";
 import { type RecentSecond, SPARKLINE_SECONDS } from "./rates.ts";
 
 const SECOND = 1000;
@@ -14,9 +14,8 @@ const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-/** Maximum number of stored events to count, and their maximum estimated length: the hub sends the payloads, too. */
-const MAX_STORED_EVENTS = 20_000;
-const MAX_STORED_CHARACTERS = 16_000_000;
+/** How long the count of each second is kept. Bars of seconds reach back 75 minutes at most. */
+const SECONDS_KEPT_MS = 2 * HOUR;
 
 /** Maximum number of bars. */
 const MAX_BARS = 150;
@@ -37,47 +36,27 @@ export interface Bar {
 }
 
 /** The number of events in each minute and in each of the latest seconds; for the last minute, also by topic. */
-export class Activity {
-  /** Since when the page has been without a connection; `Infinity` while it has one. */
-  disconnectedSince = Infinity;
-  /** Number of stored events that were counted, if the bus has earlier ones. */
-  storedLimit: number | undefined;
+export class Activity implements Tally {
+  count = 0;
   readonly #countsBySecond = new Map<number, number>();
   readonly #countsByMinute = new Map<number, number>();
   readonly #topicCountsBySecond = new Map<number, Map<string, number>>();
-  /** The counts lack events before this time. */
-  #completeSince: number;
-  /** Periods in which the page has missed events. */
-  #gaps: (readonly [since: number, until: number])[] = [];
   #firstEventAt = Infinity;
   #lastEventAt = -Infinity;
-  /** Ids of the events that were counted while the stored ones were read. Such an event may come both ways. */
-  #countedIds = new Set<string>();
-  #isReading = false;
-  /** Number and length of the events received. */
-  readonly #received = { events: 0, characters: 0 };
-
-  /** @param now when the page was opened */
-  constructor(now: number) {
-    this.#completeSince = now;
-  }
 
   /**
-   * Counts an event, unless it has been counted.
+   * Counts an event.
    *
    * @param isLive whether the event was published just now. It then counts for the rate of its topic at the time of
    *   its arrival, so that rates are right even if the clocks of the hub and the browser differ
    */
-  add({ id, topic, time, line }: PageEvent, isLive = false): void {
-    if (id !== undefined && this.#countedIds.has(id)) return;
-    if (id !== undefined && this.#isReading) this.#countedIds.add(id);
-    this.#received.events++;
-    this.#received.characters += line.length;
+  add({ topic, time }: PageEvent, isLive = false): void {
+    this.count++;
     const timeMs = parseEpochMs(time);
     if (Number.isNaN(timeMs)) return;
     this.#firstEventAt = Math.min(this.#firstEventAt, timeMs);
     this.#lastEventAt = Math.max(this.#lastEventAt, timeMs);
-    increment(this.#countsBySecond, timeMs - timeMs % SECOND);
+    if (timeMs >= Date.now() - SECONDS_KEPT_MS) increment(this.#countsBySecond, timeMs - timeMs % SECOND);
     increment(this.#countsByMinute, timeMs - timeMs % MINUTE);
     this.#countTopic(topic, isLive ? Date.now() : timeMs);
   }
@@ -96,50 +75,12 @@ export class Activity {
     increment(counts, counts.has(topic) ? topic : copyString(topic));
   }
 
-  /** Records a period whose events the page has missed. */
-  addGap(since: number, until: number): void {
-    this.#gaps.push([since, until]);
-  }
-
   /**
-   * Discards the counts, and counts the last stored events. These include the events received so far.
+   * Returns the {@linkcode SPARKLINE_SECONDS} whole seconds before now, the oldest first.
    *
-   * @throws {BusError} If the hub refuses.
+   * @param gaps the periods whose events have not all been counted
    */
-  async readStored(read: ReadStored, signal: AbortSignal, maxEvents = MAX_STORED_EVENTS): Promise<void> {
-    const { events, characters } = this.#received;
-    const last = Math.min(maxEvents, Math.ceil(MAX_STORED_CHARACTERS * (events || 1) / (characters || 1)));
-    for (const counts of [this.#countsBySecond, this.#countsByMinute, this.#topicCountsBySecond]) counts.clear();
-    this.#countedIds.clear();
-    [this.#firstEventAt, this.#lastEventAt, this.#completeSince, this.#gaps] = [Infinity, -Infinity, Date.now(), []];
-    this.#isReading = true;
-    let count = 0;
-    let before: string | undefined;
-    // The counts are complete from the first event that the hub sends. A late event may have an earlier date.
-    let firstTime: string | undefined;
-    try {
-      await read({ filters: [">"], from: { last } }, (event) => {
-        this.add(event);
-        count++;
-        firstTime ??= event.time;
-        if (before === undefined || event.time < before) before = event.time;
-        return true;
-      }, signal);
-    } finally {
-      if (!signal.aborted) this.#isReading = false;
-    }
-    // Fewer events than requested may not be all: the hub also counts events that it does not send to this user.
-    const isComplete = count < last && await read({ filters: [">"], from: "start", before }, () => false, signal);
-    if (signal.aborted) return;
-    this.storedLimit = isComplete ? undefined : count;
-    if (isComplete) this.#completeSince = -Infinity;
-    // The clock of the hub may be ahead, but the page has counted every event since the read began.
-    else if (firstTime !== undefined) this.#completeSince = Math.min(this.#completeSince, parseEpochMs(firstTime));
-  }
-
-  /** Returns the {@linkcode SPARKLINE_SECONDS} whole seconds before now, the oldest first. */
-  listRecentSeconds(now: number): RecentSecond[] {
-    const gaps = this.#listGaps();
+  listRecentSeconds(now: number, gaps: readonly Span[]): RecentSecond[] {
     return Array.from({ length: SPARKLINE_SECONDS }, (_, index) => {
       const since = now - now % SECOND - (SPARKLINE_SECONDS - index) * SECOND;
       const missedMs = Math.max(0, ...gaps.map(([from, to]) => Math.min(to, since + SECOND) - Math.max(from, since)));
@@ -148,19 +89,16 @@ export class Activity {
     });
   }
 
-  /** Returns the periods whose events have not all been counted. */
-  #listGaps(): (readonly [since: number, until: number])[] {
-    return [[-Infinity, this.#completeSince], ...this.#gaps, [this.disconnectedSince, Infinity]];
-  }
-
   /**
    * Returns the bars up to now, the oldest first. They begin at round local times.
    *
    * @param span how far the bars reach back. `Infinity` covers all counted events, and two minutes at least
+   * @param gaps the periods whose events have not all been counted
    */
-  bars(now: number, span: number): Bar[] {
-    // Bars of seconds reach back 75 minutes at most.
-    for (const second of this.#countsBySecond.keys()) if (second < now - 2 * HOUR) this.#countsBySecond.delete(second);
+  bars(now: number, span: number, gaps: readonly Span[]): Bar[] {
+    for (const second of this.#countsBySecond.keys()) {
+      if (second < now - SECONDS_KEPT_MS) this.#countsBySecond.delete(second);
+    }
     // The clock of a publisher may be ahead.
     const end = span === Infinity ? Math.max(now, this.#lastEventAt) : now;
     const start = span === Infinity ? Math.min(this.#firstEventAt, now - 2 * MINUTE) : now - span;
@@ -168,7 +106,6 @@ export class Activity {
     const width = BAR_WIDTHS_MS.find((width) => width >= minWidth) ?? Math.ceil(minWidth / DAY) * DAY;
     const offset = new Date(now).getTimezoneOffset() * MINUTE;
     const origin = Math.floor((start - offset) / width) * width + offset;
-    const gaps = this.#listGaps();
     const bars = Array.from({ length: Math.floor((end - origin) / width) + 1 }, (_, index) => {
       const since = origin + index * width;
       const until = since + width;

@@ -7,13 +7,14 @@
  */
 import { type Signal, useComputed, useSignal } from "@preact/signals";
 import uPlot from "uplot";
-import type { StorageUsage } from "../core/bus/catalog.ts";
 import { formatSize } from "../platform/encoding/bytes.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
+import { showsHistory } from "./events/state.ts";
 import { navigate, view } from "./events/view.ts";
 import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
-import { activity, canReadHistory, currentTime, showsHistory } from "./state.ts";
+import { activityScan, canReadHistory, connection, currentTime, isConnected, listUncountedSpans } from "./state.ts";
+import { formatUncounted, renderScanButton } from "./status.tsx";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
 
@@ -21,41 +22,51 @@ import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
 const TIME_SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
 
 /** The chart, with a line that says what it covers. The peak and the total are those of its bars. */
-export function Chart({ storage = {} }: { storage: StorageUsage | undefined }) {
+export function Chart() {
   const span = useSignal<number>(Infinity);
-  const bars = useComputed(() => activity.bars(currentTime.value.getTime(), span.value));
+  const bars = useComputed(() =>
+    activityScan.tally.bars(currentTime.value.getTime(), span.value, listUncountedSpans())
+  );
   const pointer = useSignal<Pointer>();
   const data = useComputed(() => toPlotData(bars.value)).value;
 
-  const [{ since, until }] = bars.value;
+  const [first] = bars.value;
+  // A bus that stores no events has none from before the page was opened.
+  const since = connection.storesEvents.value ? first.since : Math.max(first.since, activityScan.uncounted?.[1] ?? 0);
+  const start = span.value === Infinity && connection.storesEvents.value ? -Infinity : since;
+  const gaps = listUncountedSpans().filter(([, until]) => until > start);
+  const lacksStored = gaps.some((gap) => gap === activityScan.uncounted);
+  const atLeast = gaps.length > 0 ? "≥ " : "";
   const total = bars.value.reduce((sum, { count }) => sum + count, 0);
-  const barDuration = formatDuration(until - since);
-  const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${barDuration}`;
-  const limit = activity.storedLimit;
+  const barDuration = formatDuration(first.until - first.since);
+  const summary = `${atLeast && "At least "}${pluralize(total, "event")} since ${formatLocalTime(since)}`;
+  const hint = canReadHistory.value && <span class="with-mouse">. Drag over the bars to list their events</span>;
+  const remainder = lacksStored ? formatUncounted(activityScan) : undefined;
   const peak = Math.max(...bars.value.map(({ count }) => count));
-  const [{ counts }] = activity.listRecentSeconds(currentTime.value.getTime()).slice(-1);
+  const [{ counts }] = activityScan.tally.listRecentSeconds(currentTime.value.getTime(), gaps).slice(-1);
   const rate = [...counts.values()].reduce((sum, count) => sum + count, 0);
+  const storage = connection.access.value?.storage;
   return (
-    <section class="activity" aria-label="Activity">
+    <section class="activity still" aria-label="Activity">
       <div class="figures">
         <h2>Activity</h2>
         <DescriptionList
           facts={[
-            ["now", <b key="now" id="rate-now">{formatCount(rate)}/s</b>],
-            ["peak", <span key="peak" id="peak">{formatCount(peak)} in {barDuration}</span>],
-            ["total", <span key="total" id="total">{formatCount(total)}</span>],
-            ...toSizeFacts("bus size", "bus-size", storage.bytes),
-            ...toSizeFacts("disk free", "disk-free", storage.freeBytes),
+            ["now", <b key="now" id="rate-now">{isConnected.value ? `${formatCount(rate)}/s` : "?"}</b>],
+            ["peak", <span key="peak" id="peak">{atLeast}{formatCount(peak)} in {barDuration}</span>],
+            ["total", <span key="total" id="total">{atLeast}{formatCount(total)}</span>],
+            ...toSizeFacts("bus size", "bus-size", storage?.bytes),
+            ...toSizeFacts("disk free", "disk-free", storage?.freeBytes),
           ]}
         />
       </div>
       <div class="plot">
         <div class="line">
           <p id="chart-note" class="note">
-            {summary}
-            {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
-            {canReadHistory.value && <span class="with-mouse">. Drag over the bars to list their events</span>}
+            {connection.hasSubscribed.value ? `${summary}, in bars of ${barDuration}` : "Connecting…"}
+            {remainder ? `; ${remainder}` : hint}
           </p>
+          {lacksStored && renderScanButton(activityScan, "count-all", "Count all")}
           <RadioGroup legend="Time range of the chart" options={TIME_SPANS} selected={span} />
         </div>
         <Plot

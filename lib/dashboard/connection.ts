@@ -1,33 +1,40 @@
 /// <reference lib="dom" />
 /**
- * The page's connection to the hub that serves it.
+ * The page's connection to the hub that serves it. It belongs to one user with one set of permissions. If either
+ * changes, the page loads again, so that it holds nothing of the earlier login.
  *
  * @module
  */
+import { signal } from "@preact/signals";
 import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
-import { formatHttpRefusal, resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
+import {
+  classifyHttpRefusal,
+  formatHttpRefusal,
+  type HubResponse,
+  sendHubRequest,
+} from "../backends/hub/http_request.ts";
 import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
-import { createUrlTransport } from "../backends/hub/transport.ts";
+import { createUrlTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published, RawSubscribeOptions } from "../core/bus/bus.ts";
 import type { StorageUsage } from "../core/bus/catalog.ts";
 import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers, isLiteral } from "../core/filter/filter.ts";
-import { BusError, classifyHttpStatus } from "../platform/errors/bus_error.ts";
-import { errorMessage } from "../platform/runtime/errors.ts";
+import { sleep } from "../platform/async/timers.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { errorMessage, hasCode } from "../platform/runtime/errors.ts";
+import { CLOSE_TRY_AGAIN_LATER } from "../protocols/hub/close_codes.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
-import { CLOSE_TRY_AGAIN_LATER, CLOSE_UNAUTHORIZED } from "../protocols/hub/close_codes.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
 
 /** Number of stored events that a new page begins with. */
 const INITIAL_REPLAY_EVENTS = 50;
-/** Minimum number of ids kept to detect duplicates. The list is trimmed at twice this length. */
-const DEDUPLICATION_WINDOW_EVENTS = 10_000;
 
-const MATCH_ALL: readonly string[] = [">"];
+/** Time until the next attempt after an error, in milliseconds. */
+export const RETRY_DELAY_MS = 2000;
 
 /**
  * The hub that serves this page, perhaps under a path. The address ends with a slash only if that of the page does,
@@ -43,87 +50,150 @@ export type ConnectionState =
   | { readonly is: "connected" }
   /** Not connected until the next attempt, at a time in milliseconds since 1970. */
   | { readonly is: "waiting"; readonly until: number; readonly outage?: string }
-  /** The hub requires a token, or has refused the one that the page sent. */
-  | { readonly is: "refused"; readonly hadToken: boolean };
+  /** The hub requires a token, or has refused the one that the page sent. This state is final. */
+  | { readonly is: "refused" };
 
-/** Callbacks of the connection. */
-export interface ConnectionListener {
-  /** The state has changed. */
-  onStateChange(state: ConnectionState): void;
-  /** The first subscription, or another one for a new token, has begun. */
-  onSubscribed(): void;
-  /** An event has been received, or the notice that it has expired. A live one was published just now. */
-  onEvent(event: PageEvent, isLive: boolean): void;
+/** The permissions of the user, and the state of the hub. */
+export interface AccessInfo {
+  /** Name of the user; `undefined` on a hub without tokens. */
+  readonly name?: string;
+  /** Filters that match every event that the user may read. */
+  readonly subscribe: readonly string[];
+  /** Number of connected clients; `undefined` if the user may not see them. */
+  readonly clients?: number;
+  /** The size of the bus, if it is on the disk of the hub, and the user may read all topics. */
+  readonly storage?: StorageUsage;
+  /** Why the hub cannot use its bus; `undefined` if it can. */
+  readonly outage?: string;
+}
+
+/** Callbacks for missed events. */
+export interface LossListener {
   /** The hub could not resume, so events may have been missed. */
   onResumeFailure(): void;
   /** Events had been removed before the page could receive them. `until` is the time of the last one. */
   onGap(until: string): void;
-  /** The bus keeps no events, so the page shows only those published from now on. */
-  onNoStorage(): void;
-  /** The user may not read any event. */
-  onForbidden(reason: string): void;
-  /** The hub reported another error. */
-  onError(reason: string): void;
+  /** The hub could not read an event. */
+  onUnreadable(reason: string): void;
 }
 
 /** A connection that reconnects, and then resumes. */
 export class Connection {
+  readonly state = signal<ConnectionState>({ is: "connecting" });
+  /** The last response to {@linkcode fetchAccess}. */
+  readonly access = signal<AccessInfo>();
+  /** Why the last {@linkcode fetchAccess} has failed, if it has. */
+  readonly accessFailure = signal<string>();
+  /** Why the hub sends no events, while the page retries. */
+  readonly readFailure = signal<string>();
+  /** Whether the hub has confirmed the page's first subscription. */
+  readonly hasSubscribed = signal(false);
+  /** Whether the bus keeps events; `true` until the hub has refused to replay them. */
+  readonly storesEvents = signal(true);
+  /** Receivers of each event, and of the notice that one has expired. A live event was published just now. */
+  readonly eventListeners = new Set<(event: PageEvent, isLive: boolean) => void>();
   /** The delayed and the recurring events that the user may see. */
-  readonly later: HubDelayedEvents = new HubDelayedEvents(createUrlTransport(HUB_ADDRESS));
+  readonly later: HubDelayedEvents = new HubDelayedEvents(this.#createTransport());
   /** The work groups that the user may see. */
-  readonly groups: HubGroups = new HubGroups(createUrlTransport(HUB_ADDRESS));
-  readonly #listener: ConnectionListener;
-  /** Filters for every event that the user may read. */
-  #filters: readonly string[] = MATCH_ALL;
-  #client: HubClient;
-  /** Whether the last attempt to connect failed, or the connection has closed. */
-  #isDisconnected = false;
-  /** Settles when the hub has confirmed or refused the page's subscription. */
-  #subscribing: Promise<void> = Promise.resolve();
-  /** Ids of the latest events: a new client may replay events that an earlier one has delivered. */
-  #recentIds: string[] = [];
+  readonly groups: HubGroups = new HubGroups(this.#createTransport());
+  readonly #listener: LossListener;
+  readonly #client = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" });
+  /** Settles when the hub has confirmed the page's subscription, or the client has ended. */
+  #subscribing: Promise<void>;
 
   /** @param listener callbacks, never called before the constructor has returned */
-  constructor(listener: ConnectionListener) {
+  constructor(listener: LossListener) {
     this.#listener = listener;
-    this.#client = this.#connect();
+    this.#client.observers.add({
+      onOpen: async (connection) => {
+        this.#setState({ is: "joining" });
+        const confirmations = Array.from(this.#client.subscriptions, ({ ready }) => ready);
+        await Promise.allSettled(confirmations);
+        await this.#subscribing;
+        if (connection.isOpen) this.#setState({ is: "connected" });
+      },
+      onDisconnect: ({ code, reason }, retryMs) => {
+        const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
+        if (retryMs !== undefined) this.#setState({ is: "waiting", until: Date.now() + retryMs, outage });
+      },
+      onEnd: ({ code, message }) => {
+        if (code !== "forbidden") return this.#setState({ is: "waiting", until: 0, outage: message });
+        this.#setState({ is: "refused" });
+        // The hub also closes the connection of a token that has only lost a filter.
+        if (this.access.peek() !== undefined) this.fetchAccess().catch(() => {});
+      },
+    });
+    this.#subscribing = this.#subscribe({ last: INITIAL_REPLAY_EVENTS });
+  }
+
+  /** Filters for every event that the user may read. */
+  get readableFilters(): readonly string[] {
+    const filters = this.access.peek()?.subscribe ?? [">"];
+    return filters.includes(">") ? [">"] : filters;
+  }
+
+  /** Whether the user may read all events of a filter. */
+  mayRead(filter: string): boolean {
+    return this.readableFilters.some((allowed) => filterCovers(allowed, filter));
   }
 
   /** Connects without waiting for the next attempt. */
   connectNow(): void {
-    if (this.#client.connection !== undefined || this.#client.failure !== undefined) return;
-    this.#listener.onStateChange({ is: "connecting" });
+    this.#setState({ is: "waiting", until: 0 });
     this.#client.reconnectNow();
   }
 
-  /**
-   * Connects with a token, which the browser keeps in a cookie until it is closed.
-   *
-   * @throws {BusError} If the token cannot be sent or checked, or does not fit in a cookie.
-   * @throws {TypeError} If the hub does not answer.
-   */
-  async logIn(token: string): Promise<void> {
-    const response = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
-    const { status } = response;
-    if (status === 400 || status === 431 || status >= 500) {
-      throw new BusError(classifyHttpStatus(status), formatHttpRefusal(response));
-    }
-    if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
-    this.#listener.onStateChange({ is: "connecting" });
-    this.#filters = MATCH_ALL;
-    this.#client.close();
-    this.#client = this.#connect();
+  /** Returns {@linkcode groups} with requests that end when a signal is aborted. The hub then stops its search. */
+  bindGroups(signal: AbortSignal): HubGroups {
+    return new HubGroups(this.#createTransport(signal));
   }
 
   /**
-   * Reads events that the bus keeps. If the filters match more than the user may read, this returns every event that
-   * the user may read. So the caller has to filter them.
+   * Requests a path of the hub, and parses the response.
+   *
+   * @throws {Error} If the hub refuses or does not answer.
    */
-  readonly read: ReadStored = (request, onEvent, signal) => {
-    const mayRead = (filter: string) => this.#filters.some((allowed) => filterCovers(allowed, filter));
-    const wanted = request.filters.filter((filter) => !isLiteral(filter) || mayRead(filter));
-    const filters = wanted.every(mayRead) ? wanted : this.#filters;
-    return readStored(HUB_ADDRESS, { ...request, filters }, onEvent, signal);
+  async fetchJson<Value>(path: string): Promise<Value> {
+    return JSON.parse(checkStatus(await this.#request("GET", path)).text);
+  }
+
+  /**
+   * Updates {@linkcode access} and {@linkcode accessFailure}.
+   *
+   * @throws {Error} If the hub refuses or does not answer.
+   */
+  async fetchAccess(): Promise<void> {
+    try {
+      const [earlier, access] = [this.access.peek(), await this.fetchJson<AccessInfo>("access")];
+      if (earlier !== undefined && formatLogin(earlier) !== formatLogin(access)) location.reload();
+      this.access.value = access;
+      this.accessFailure.value = undefined;
+    } catch (error) {
+      this.accessFailure.value = `cannot ask the hub for its state: ${errorMessage(error)}`;
+      throw error;
+    }
+  }
+
+  /**
+   * Reads events that the bus keeps, and retries while the bus is unavailable. If the filters match more than the user
+   * may read, this returns every event that the user may read. So the caller has to filter them.
+   */
+  readonly read: ReadStored = async (request, onEvent, signal) => {
+    const wanted = request.filters.filter((filter) => !isLiteral(filter) || this.mayRead(filter));
+    const filters = wanted.every((filter) => this.mayRead(filter)) ? wanted : this.readableFilters;
+    let hasBegun = false;
+    const receive = (event: PageEvent) => {
+      hasBegun = true;
+      return onEvent(event);
+    };
+    for (;;) {
+      try {
+        return await readStored(HUB_ADDRESS, { ...request, filters }, receive, signal);
+      } catch (error) {
+        if (hasBegun || hasCode(error, "invalid", "unsupported", "forbidden", "gap")) throw error;
+        await this.#waitToRetry(error, signal);
+      }
+    }
   };
 
   /**
@@ -135,91 +205,78 @@ export class Connection {
    */
   async publish(topic: string, json: string): Promise<Published> {
     checkTopic(topic);
-    if (this.#isDisconnected) throw new BusError("unavailable", "There is no connection to the hub now.");
+    if (this.state.peek().is === "waiting") throw new BusError("unavailable", "There is no connection to the hub now.");
     // An event that is published before the page has subscribed would not appear in it.
     await this.#subscribing;
     return await this.#client.events.publish(topic, formatJsonEnvelope(topic, json));
   }
 
-  #connect(): HubClient {
-    const listener = this.#listener;
-    const client = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" });
-    let hadToken = false;
-    client.observers.add({
-      onOpen: async (connection) => {
-        this.#isDisconnected = false;
-        listener.onStateChange({ is: "joining" });
-        await Promise.allSettled([this.#subscribing, ...Array.from(client.subscriptions, ({ ready }) => ready)]);
-        if (connection.isOpen) listener.onStateChange({ is: "connected" });
-      },
-      onDisconnect: ({ code, reason }, retryMs) => {
-        this.#isDisconnected = true;
-        hadToken = code === CLOSE_UNAUTHORIZED;
-        const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
-        if (retryMs !== undefined) listener.onStateChange({ is: "waiting", until: Date.now() + retryMs, outage });
-      },
-      onEnd({ code }) {
-        if (code === "forbidden") listener.onStateChange({ is: "refused", hadToken });
-      },
-    });
-    this.#subscribing = this.#subscribe(client, { last: INITIAL_REPLAY_EVENTS });
-    return client;
+  #setState(state: ConnectionState): void {
+    if (this.state.peek().is !== "refused") this.state.value = state;
+  }
+
+  #createTransport(signal?: AbortSignal): Transport {
+    return {
+      ...createUrlTransport(HUB_ADDRESS),
+      name: "the hub",
+      request: (method, path, body) => this.#request(method, path, body, signal),
+    };
+  }
+
+  async #request(method: string, path: string, body?: string, signal?: AbortSignal): Promise<HubResponse> {
+    const response = await sendHubRequest(HUB_ADDRESS, method, path, body, signal);
+    // The WebSocket stays open when the cookie is removed.
+    if (response.status === 401 && response.code !== undefined) {
+      this.#setState({ is: "refused" });
+      this.#client.close();
+    }
+    return response;
+  }
+
+  async #waitToRetry(error: unknown, signal?: AbortSignal): Promise<void> {
+    this.readFailure.value = `cannot read events: ${errorMessage(error)}`;
+    await sleep(RETRY_DELAY_MS, signal);
+    this.readFailure.value = undefined;
   }
 
   /** Subscribes to all topics that the user may read, with a replay if the bus stores events. */
-  async #subscribe(client: HubClient, from: RawSubscribeOptions["from"]): Promise<void> {
-    try {
-      await this.#follow(client, from).ready;
-      this.#listener.onSubscribed();
-    } catch (error) {
-      if (client.failure !== undefined) return;
-      const filters = await fetchAccessInfo().then(({ subscribe }) => subscribe, () => MATCH_ALL);
-      if (client.failure !== undefined) return;
-      const isRestricted = !filters.includes(">") && this.#filters === MATCH_ALL;
-      if (isRestricted) this.#filters = filters;
-      if (filters.length === 0 || (from === "now" && !isRestricted)) {
-        this.#listener.onSubscribed();
-        return this.#listener.onForbidden(errorMessage(error));
+  async #subscribe(from: RawSubscribeOptions["from"]): Promise<void> {
+    while (this.#client.failure === undefined) {
+      try {
+        await this.#client.waitUntilOpen();
+        await this.fetchAccess();
+        await this.#follow(this.storesEvents.peek() ? from : "now").ready;
+        this.hasSubscribed.value = true;
+        return;
+      } catch (error) {
+        if (hasCode(error, "unsupported") && this.storesEvents.peek()) this.storesEvents.value = false;
+        else await this.#waitToRetry(error);
       }
-      // If the user may read every event, the hub has refused because its bus keeps none to replay.
-      if (!isRestricted) this.#listener.onNoStorage();
-      await this.#subscribe(client, isRestricted ? from : "now");
     }
   }
 
-  #follow(client: HubClient, from: RawSubscribeOptions["from"]): ClientSubscription {
+  #follow(from: RawSubscribeOptions["from"]): ClientSubscription {
     const listener = this.#listener;
-    const delivered = new Set(this.#recentIds);
-    const reportResumeFailure = () => {
-      // A bus that stores no events counts its ids from the start when the hub is restarted.
-      this.#recentIds = [];
-      delivered.clear();
-      listener.onResumeFailure();
-    };
     let wasConfirmed = false;
-    const subscription: ClientSubscription = client.subscriptions.add({
-      filters: this.#filters,
+    const subscription: ClientSubscription = this.#client.subscriptions.add({
+      filters: this.readableFilters,
       from,
       includeExpired: true,
       onEvent: ({ topic, envelope: { at = "", time = "", deadline }, text }) => {
-        if (delivered.has(at)) return;
-        // Trims many ids at once, since each trim copies the list.
-        if (this.#recentIds.push(at) === 2 * DEDUPLICATION_WINDOW_EVENTS) {
-          this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
-        }
-        listener.onEvent({ id: at, topic, time, line: text, deadline }, subscription.isConfirmed);
+        const event = { id: at, topic, time, line: text, deadline };
+        for (const receive of this.eventListeners) receive(event, subscription.isConfirmed);
       },
       onLoss(error, position) {
-        if (!(error instanceof GapError)) listener.onError(error.message);
-        else if (position === undefined) reportResumeFailure();
+        if (!(error instanceof GapError)) listener.onUnreadable(error.message);
+        else if (position === undefined) listener.onResumeFailure();
         else listener.onGap(error.until.time);
       },
       onFailure: ({ code }) => {
-        if (!wasConfirmed || client.failure !== undefined) return;
-        // The hub has come back with another bus, or with other permissions.
-        if (code !== "forbidden") reportResumeFailure();
-        this.#filters = MATCH_ALL;
-        this.#subscribing = this.#subscribe(client, code === "forbidden" ? from : "now");
+        if (!wasConfirmed || this.#client.failure !== undefined) return;
+        // The hub has other permissions, or has come back with another bus.
+        if (code === "forbidden") return location.reload();
+        listener.onResumeFailure();
+        this.#subscribing = this.#subscribe("now");
       },
     });
     subscription.ready.then(() => wasConfirmed = true, () => {});
@@ -227,29 +284,16 @@ export class Connection {
   }
 }
 
-/** The permissions of the user. */
-export interface AccessInfo {
-  /** Filters that match every event that the user may read. */
-  readonly subscribe: readonly string[];
-  /** Number of connected clients; `undefined` if the user may not see them. */
-  readonly clients?: number;
-  /** The size of the bus, if it is on the disk of the hub, and the user may read all topics. */
-  readonly storage?: StorageUsage;
-  /** Why the hub cannot use its bus; `undefined` if it can. */
-  readonly outage?: string;
-}
-
-/** Returns whether the user may read too many topics to load them all; `false` if the hub does not answer. */
-export function fetchHasManyTopics(): Promise<boolean> {
-  return fetch(`${resolveHubPath(HUB_ADDRESS, "access")}?include=topics`)
-    .then((response) => response.json()).then(({ hasManyTopics }) => hasManyTopics === true, () => false);
-}
-
 /**
- * Returns what the user may read.
+ * Returns a response if it reports success.
  *
- * @throws {Error} If the hub does not answer, or does not know the token.
+ * @throws {BusError} If it does not.
  */
-export async function fetchAccessInfo(): Promise<AccessInfo> {
-  return await (await fetch(resolveHubPath(HUB_ADDRESS, "access"))).json();
+export function checkStatus(response: HubResponse): HubResponse {
+  if (response.status >= 200 && response.status < 300) return response;
+  throw new BusError(classifyHttpRefusal(response), formatHttpRefusal(response));
+}
+
+function formatLogin({ name, subscribe }: AccessInfo): string {
+  return JSON.stringify([name, subscribe]);
 }

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { parseEpochMs } from "../platform/time/clock.ts";
+import { formatTime, parseEpochMs } from "../platform/time/clock.ts";
+import { parseEpochNs } from "../platform/time/parse.ts";
 
 const numberFormat = new Intl.NumberFormat("en");
 
@@ -15,6 +16,16 @@ export function formatCount(count: number): string {
 /** Formats a count with a singular noun, such as `1,000 events` for `event`. */
 export function pluralize(count: number, noun: string): string {
   return `${numberFormat.format(count)} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** Turns a reason, such as the message of an error, into a sentence. */
+export function toSentence(reason: string): string {
+  return `${reason.charAt(0).toUpperCase()}${reason.slice(1).replace(/\.$/, "")}.`;
+}
+
+/** Returns the end of the shortest period that includes an event's time. */
+export function addNanosecond(time: string): string {
+  return formatTime(parseEpochNs(time) + 1n);
 }
 
 /** Formats a number of events a second, with a decimal below 100. */

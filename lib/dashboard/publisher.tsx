@@ -9,6 +9,7 @@ import { minifyJson, parsePlainJson } from "../platform/encoding/json.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatEventTime } from "./format.ts";
 import { connection, isConnected } from "./state.ts";
+import { Outcome, useAction } from "./widgets/action.tsx";
 import { NO_AUTOCORRECT, RadioGroup } from "./widgets/controls.tsx";
 
 const PAYLOAD_FORMATS = [["text", "Text"], ["json", "JSON"]] as const;
@@ -21,17 +22,14 @@ export function PublishForm() {
   const topic = useSignal("");
   const payload = useSignal("");
   const kind = useSignal<"text" | "json">("text");
-  const outcome = useSignal({ text: "", class: "note" });
-  const publish = async (event: Event) => {
+  const action = useAction();
+  const publish = (event: Event) => {
     event.preventDefault();
-    outcome.value = { text: "Publishing…", class: "note" };
-    try {
+    action.run(async () => {
       const json = kind.value === "json" ? compactJson(payload.value) : JSON.stringify(payload.value);
       const { time } = await connection.publish(topic.value.trim(), json);
-      outcome.value = { text: `Published at ${formatEventTime(time)}`, class: "good" };
-    } catch (error) {
-      outcome.value = { text: errorMessage(error), class: "bad" };
-    }
+      return `Published at ${formatEventTime(time)}`;
+    });
   };
   const createFieldProps = (label: string) => ({
     ...NO_AUTOCORRECT,
@@ -41,7 +39,12 @@ export function PublishForm() {
     "aria-describedby": "publish-outcome",
   });
   return (
-    <form class="publish bar" aria-label="New event" onSubmit={publish}>
+    <form
+      class="publish bar"
+      aria-label="New event"
+      onSubmit={publish}
+      onInput={() => action.outcome.value = undefined}
+    >
       <input
         type="text"
         {...createFieldProps("Topic")}
@@ -55,7 +58,7 @@ export function PublishForm() {
         onKeyDown={(event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && publish(event)}
       />
       <button id="publish-button" type="submit" class="primary" aria-disabled={!isConnected.value}>Publish</button>
-      <output id="publish-outcome" class={`row ${outcome.value.class}`}>{outcome.value.text}</output>
+      <Outcome id="publish-outcome" class="row" action={action}>{action.isBusy.value && "Publishing…"}</Outcome>
     </form>
   );
 }

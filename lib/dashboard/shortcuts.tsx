@@ -7,7 +7,8 @@
  */
 import { signal } from "@preact/signals";
 import { tryOrUndefined } from "../platform/runtime/errors.ts";
-import { Button, DescriptionList, Dialog } from "./widgets/controls.tsx";
+import { Button, DescriptionList } from "./widgets/controls.tsx";
+import { Dialog } from "./widgets/dialog.tsx";
 
 /** Name of the setting in the browser's storage. */
 const STORAGE_KEY = "letter-keys";

@@ -1,14 +1,15 @@
 /// <reference lib="dom" />
 /**
- * The state of the connection, and what the user has to know or do about it: a wait, a token, a gap.
+ * What the page knows and does not know: the state of the connection, of each list, and of each count.
  *
  * @module
  */
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { errorMessage } from "../platform/runtime/errors.ts";
+import type { ComponentChildren } from "preact";
 import type { ConnectionState } from "./connection.ts";
-import { connection, currentTime, notice, status } from "./state.ts";
-import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
+import type { Scan, Tally } from "./events/scan.ts";
+import { formatLocalTime, toSentence } from "./format.ts";
+import { canReadHistory, connection, currentTime, isConnected, notice, trouble } from "./state.ts";
+import { Button } from "./widgets/controls.tsx";
 
 const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
   connecting: "Connecting",
@@ -20,7 +21,7 @@ const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
 
 /** The state of the connection. Screen readers skip the countdown, since they would read each second aloud. */
 export function Status() {
-  const state = status.value;
+  const state = connection.state.value;
   const seconds = state.is === "waiting" ? Math.round((state.until - currentTime.value.getTime()) / 1000) : 0;
   return (
     <p id="connection" data-state={state.is}>
@@ -31,45 +32,10 @@ export function Status() {
   );
 }
 
-/** The form for a token. It is shown from a refusal until the page is connected. */
-export function Login() {
-  const state = status.value;
-  const [reason, setReason] = useState("");
-  const inputRef = useRef<HTMLInputElement>(null);
-  useLayoutEffect(() => {
-    if (state.is === "connected") setReason("");
-    if (state.is !== "refused") return;
-    setReason(
-      state.hadToken
-        ? "Authentication failed: the token is invalid, expired or revoked."
-        : "This hub requires authentication. Enter your token.",
-    );
-    inputRef.current?.select();
-  }, [state]);
-  useLayoutEffect(() => {
-    if (document.activeElement === document.body) inputRef.current?.focus();
-  }, [reason]);
-  const submit = (event: Event) => {
-    event.preventDefault();
-    connection.logIn(inputRef.current?.value.trim() ?? "").catch((error) => setReason(errorMessage(error)));
-  };
-  if (reason === "") return null;
-  return (
-    <form id="token-form" class="banner" onSubmit={submit}>
-      <label for="token">Token</label>
-      <input id="token" ref={inputRef} type="password" aria-describedby="token-reason" {...NO_AUTOCORRECT} />
-      <button type="submit">Connect</button>
-      <span id="token-reason" class="bad" role="status">{reason}</span>
-    </form>
-  );
-}
-
-/** A banner for an outage. The hub gives the reason in `/access`, or when it closes the page's connection. */
-export function Outage({ reported }: { reported: string | undefined }) {
-  const state = status.value;
-  const outage = state.is === "waiting" ? state.outage : reported;
-  if (!outage) return null;
-  return <div id="outage" class="banner bad" role="alert">{outage[0].toUpperCase() + outage.slice(1)}.</div>;
+/** A banner for as long as the page is cut off, or the hub has an outage. */
+export function Outage({ id }: { id?: string }) {
+  if (trouble.value === undefined) return null;
+  return <div id={id} class="banner bad" role="alert">{toSentence(trouble.value)} This page may be outdated.</div>;
 }
 
 /** The last notice, until the user dismisses it. */
@@ -80,4 +46,48 @@ export function Notice() {
       <Button onClick={() => notice.value = ""}>Dismiss</Button>
     </div>
   );
+}
+
+interface LoadNoteProps {
+  readonly id: string;
+  readonly isLoading?: boolean;
+  /** Why the last request has failed, or why the user may not see the data. */
+  readonly error?: string;
+  /** The note for data that has been loaded, such as that there is none. */
+  readonly children?: ComponentChildren;
+}
+
+/** The note of a list. It says that the list is empty only if the hub has said so, and can still be asked. */
+export function LoadNote({ id, isLoading, error, children }: LoadNoteProps) {
+  const problem = trouble.value ?? error;
+  const progress = !connection.hasSubscribed.value ? "Connecting…" : (isLoading || !isConnected.value) && "Loading…";
+  return (
+    <p id={id} class={problem ? "empty bad" : "empty"} role="status">
+      {problem ? toSentence(problem) : progress || children}
+    </p>
+  );
+}
+
+/** Ends a sentence about missing data. If the user may not read all topics, it names those that the user may read. */
+export function limitToToken(sentence: string): string {
+  if (connection.mayRead(">")) return `${sentence}.`;
+  return `${sentence} among the topics that your token may read: ${connection.readableFilters.join(" ") || "none"}.`;
+}
+
+/** Says which stored events a scan has not counted; `undefined` if it has counted all. */
+export function formatUncounted({ uncounted, isRunning, reachedMs, error }: Scan<Tally>): string | undefined {
+  if (uncounted === undefined || !canReadHistory.value) return undefined;
+  if (error !== undefined) return `cannot read the stored events: ${error}`;
+  if (isRunning) return reachedMs === undefined ? "reading…" : `reading the events of ${formatLocalTime(reachedMs)}…`;
+  const [since, until] = uncounted;
+  const range = since === -Infinity ? `before ${formatLocalTime(until)}` : `after ${formatLocalTime(since)}`;
+  return `events ${range} are left out`;
+}
+
+/** The button that reads the events which a scan has not counted, and stops that. */
+export function renderScanButton(scan: Scan<Tally>, id: string, label: string) {
+  if (scan.uncounted === undefined || !canReadHistory.value) return null;
+  return scan.isRunning
+    ? <Button id={id} onClick={() => scan.stop()}>Stop</Button>
+    : <Button id={id} onClick={() => scan.readAll()}>{label}</Button>;
 }

@@ -8,13 +8,23 @@
 import { computed } from "@preact/signals";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { formatPayloadPreview } from "./events/payload.ts";
-import { navigate, search, selectedTopic } from "./events/view.ts";
+import { navigate, search, searchText, selectedTopic } from "./events/view.ts";
 import { formatAge, formatCount, formatEventTime, formatRate } from "./format.ts";
 import { computeTopicRates, formatSparklinePath, SPARKLINE_HEIGHT, SPARKLINE_SECONDS } from "./rates.ts";
-import { foundTopics, hasOnlyRecentTopics, isSearchingTopics, matchingTopics, recentSeconds, topics } from "./state.ts";
+import { activityScan, canReadHistory, connection, listUncountedSpans } from "./state.ts";
+import { limitToToken, LoadNote } from "./status.tsx";
+import {
+  hasLoaded,
+  matchingTopics,
+  topicCount,
+  topics,
+  topicsClock,
+  topicSearch,
+  wantsAllTopics,
+} from "./topic_state.ts";
 import { createTopicOrder, selectTopTopics, type SortColumn, type Topic } from "./topics.ts";
 import { Button, NameCell, Panel } from "./widgets/controls.tsx";
-import { Scroller, useStableOrder, useViewport } from "./widgets/scroller.tsx";
+import { Scroller, useStableRows, useViewport } from "./widgets/scroller.tsx";
 
 /** Number of topics that are sorted, at least. */
 const MIN_SORTED_TOPICS = 128;
@@ -23,10 +33,18 @@ const LABEL = "Topics. Use the arrow keys to move; Enter lists a topic's events.
 const RATE_TITLE =
   "Events per second, averaged over 10 seconds. The bars show the last minute; grey marks missing data.";
 
+/** The events of each second of the last minute, by topic. */
+const recentSeconds = computed(() =>
+  activityScan.tally.listRecentSeconds(topicsClock.value.getTime(), listUncountedSpans())
+);
 const rates = computed(() => computeTopicRates(recentSeconds.value));
 /** The SVG path that covers the seconds of a sparkline in which the page may have missed events. */
 const uncountedPath = computed(() =>
   formatSparklinePath(recentSeconds.value.map(({ coverage }) => Number(coverage < 1)), 1)
+);
+
+const isLoading = computed(() =>
+  (connection.storesEvents.value && !hasLoaded.value) || topicSearch.value?.isRunning.value === true
 );
 
 /**
@@ -46,9 +64,8 @@ export function TopicTable() {
     () => selectTopTopics(matching, length, createTopicOrder(order, rates.value)),
     [matching, length, order],
   );
-  // A topic that is no longer among the first still exists, so it keeps its row.
-  const rows = useStableOrder("topics", topTopics, "name", { resetOn: [order, search.value], keepsMissing: true });
-  const visibleTopics = rows.slice(start, end);
+  const rows = useStableRows("topics", topTopics, "name", [order, search.value]);
+  const visibleTopics = rows.slice(start, end).map(({ row }) => row);
   const rowsBelow = Math.max(0, matching.length - start - visibleTopics.length);
 
   const renderSortHeader = (sortKey: SortColumn, text: string, className: string, title?: string) => (
@@ -61,11 +78,7 @@ export function TopicTable() {
     </th>
   );
   return (
-    <Panel
-      id="topics"
-      title="Topics"
-      toolbar={<span id="topics-note" class="note tools">{formatTopicCount(matching.length)}</span>}
-    >
+    <Panel id="topics" title="Topics" toolbar={<TopicCount />}>
       <Scroller id="topics" label={LABEL} viewport={viewport}>
         <table
           aria-rowcount={matching.length + 1}
@@ -84,9 +97,9 @@ export function TopicTable() {
             {visibleTopics.map((topic, offset) => <Row key={start + offset} topic={topic} index={start + offset} />)}
           </tbody>
         </table>
-        {matching.length === 0 && (
-          <p id="topics-empty" class="empty">{topics.size === 0 ? "No topics yet." : "No topic matches."}</p>
-        )}
+        <LoadNote id="topics-empty" isLoading={rows.length === 0 && isLoading.value} error={topicSearch.value?.error}>
+          {matching.length === 0 && limitToToken(formatNoTopics())}
+        </LoadNote>
       </Scroller>
     </Panel>
   );
@@ -96,11 +109,16 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
   const { name, line, time } = topic;
   const rate = rates.value.get(name) ?? 0;
   const isSelected = name === selectedTopic.value;
+  const source = topicSearch.value?.found ?? topics;
   const toggleSelection = () => navigate({ topic: isSelected ? undefined : name });
   // Rows count from 1, and the head of the table is the first.
   return (
-    <tr aria-rowindex={index + 2} class={rate === 0 ? "quiet" : ""} onClick={toggleSelection}>
-      <NameCell name={name} shared={(foundTopics.value ?? topics).getSharedLength(name)} aria-pressed={isSelected} />
+    <tr
+      aria-rowindex={index + 2}
+      class={!source.has(name) ? "gone" : rate === 0 ? "quiet" : ""}
+      onClick={toggleSelection}
+    >
+      <NameCell name={name} shared={source.getSharedLength(name)} aria-pressed={isSelected} />
       <td class="payload code cut">{useMemo(() => formatPayloadPreview(line), [line])}</td>
       <td class="number rate">
         <svg viewBox={`0 0 ${SPARKLINE_SECONDS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
@@ -115,16 +133,33 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
   );
 }
 
-function formatTopicCount(matching: number): string {
-  const { size, overflowed } = topics;
-  if (foundTopics.value !== undefined) {
-    if (isSearchingTopics.value) return "searching…";
-    if (foundTopics.value.overflowed) return `the last ${formatCount(matching)} found; narrow the search for others`;
-    if (search.value.filters.length > 0) return `${formatCount(matching)} of all topics`;
-    return `${formatCount(matching)} found among recent topics; to search older topics, enter a full topic or a filter`;
-  }
-  if (size === 0) return "";
-  if (hasOnlyRecentTopics.value) return `${formatCount(size)} recently active; enter a filter to search all topics`;
-  const all = overflowed ? `the ${formatCount(size)} most recently active` : formatCount(size);
-  return search.value.filters.length === 0 && !search.value.hasText ? all : `${formatCount(matching)} of ${all}`;
+function formatNoTopics(): string {
+  if (!topicCount.value.isExact) return "No topic was found so far";
+  return searchText.value === "" ? "No topics yet" : "No topic matches by its name or its last event";
+}
+
+/** The number of topics. If that is a lower bound, a button finds the others. */
+function TopicCount() {
+  const [{ count, isExact }, listedCount, atHub] = [topicCount.value, matchingTopics.value.length, topicSearch.value];
+  if (!connection.hasSubscribed.value || (isExact && topics.size === 0)) return null;
+  const total = !isExact || searchText.value === "" ? "" : ` of ${atHub ? "all topics" : formatCount(topics.size)}`;
+  const limit = listedCount < count ? `; the last ${formatCount(listedCount)} are listed, so narrow the search` : "";
+  const findAll = () => {
+    // After a stop, the search has to begin again.
+    wantsAllTopics.value = false;
+    wantsAllTopics.value = true;
+  };
+  return (
+    <>
+      <span id="topics-note" class="note tools">{isExact ? "" : "at least "}{formatCount(count)}{total}{limit}</span>
+      {!isExact && canReadHistory.value && hasLoaded.value && (
+        <Button
+          id="find-topics"
+          onClick={() => atHub?.isRunning.value ? atHub.stop() : findAll()}
+        >
+          {atHub?.isRunning.value ? "Stop" : "Search all topics"}
+        </Button>
+      )}
+    </>
+  );
 }

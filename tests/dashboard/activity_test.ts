@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { Activity } from "../../lib/dashboard/activity.ts";
 import { formatEpochMs } from "../../lib/platform/time/clock.ts";
 
-const NOW = Date.UTC(2020, 0, 10, 12);
-const { signal } = new AbortController();
+const NOW = Math.floor(Date.now() / 1000) * 1000;
 
 const createEvent = (id: string, secondsAgo: number) => ({
   id,
@@ -15,31 +14,16 @@ const createEvent = (id: string, secondsAgo: number) => ({
 
 /** Returns the age in seconds and the count of each bar with events. */
 function counts(activity: Activity, span = Infinity): number[][] {
-  return activity.bars(NOW, span).filter(({ count }) => count > 0).map((bar) => [(NOW - bar.since) / 1000, bar.count]);
+  return activity.bars(NOW, span, []).filter(({ count }) => count > 0).map((
+    bar,
+  ) => [(NOW - bar.since) / 1000, bar.count]);
 }
-
-Deno.test("an event that is both stored and live is counted once, whichever comes first", async () => {
-  const activity = new Activity(NOW);
-  const [before, during, after, live] = [4, 3, 2, 1].map((ago) => createEvent(`${ago}`, ago));
-  activity.add(before);
-  await activity.readStored(({ from }, onEvent) => {
-    if (typeof from === "object") {
-      activity.add(during);
-      for (const event of [before, during, after]) onEvent(event);
-    }
-    return Promise.resolve(true);
-  }, signal);
-  activity.add(after);
-  activity.add(live);
-  assert.deepEqual(counts(activity), [[4, 1], [3, 1], [2, 1], [1, 1]]);
-  assert(activity.bars(NOW, Infinity).every(({ isPartial }) => !isPartial));
-});
 
 Deno.test("at most 151 bars cover all events, however old, and those of a clock that is ahead", () => {
   for (const age of [1, 200, 4000, 5000, 86_400, 9 * 86_400, 3000 * 86_400]) {
-    const activity = new Activity(NOW);
+    const activity = new Activity();
     for (const ago of [age, age, 0, -30]) activity.add(createEvent("", ago));
-    const bars = activity.bars(NOW, Infinity);
+    const bars = activity.bars(NOW, Infinity, []);
     assert(bars.length <= 151, `${bars.length} bars`);
     assert.equal(bars.reduce((sum, { count }) => sum + count, 0), 4);
     assert.equal(bars.find(({ until }) => until > NOW - age * 1000)?.count, 2);
@@ -47,23 +31,21 @@ Deno.test("at most 151 bars cover all events, however old, and those of a clock 
 });
 
 Deno.test("a short range has bars of a second, also if the bus has old events", () => {
-  const activity = new Activity(NOW);
+  const activity = new Activity();
   for (const ago of [86_400, 5, 5, 4]) activity.add(createEvent("", ago));
   assert.deepEqual(counts(activity, 120_000), [[5, 2], [4, 1]]);
 });
 
-Deno.test("bars are partial before the page was opened, in a gap, and without a connection", () => {
-  const activity = new Activity(NOW - 119_000);
-  activity.addGap(NOW - 50_500, NOW - 49_000);
-  activity.disconnectedSince = NOW - 1000;
-  const partial = activity.bars(NOW, Infinity).filter(({ isPartial }) => isPartial);
+Deno.test("bars are partial in the periods that were not counted", () => {
+  const gaps = [[-Infinity, NOW - 119_000], [NOW - 50_500, NOW - 49_000], [NOW - 1000, Infinity]] as const;
+  const partial = new Activity().bars(NOW, Infinity, gaps).filter(({ isPartial }) => isPartial);
   assert.deepEqual(partial.map(({ since }) => (NOW - since) / 1000), [120, 51, 50, 1, 0]);
 });
 
 Deno.test("a live event counts for its topic when it arrives, even if the hub's clock is years behind", () => {
-  const activity = new Activity(0);
-  activity.add(createEvent("live", 0), true);
-  activity.add(createEvent("stored", 0));
-  const seconds = activity.listRecentSeconds(Date.now() + 1000);
+  const activity = new Activity();
+  activity.add(createEvent("live", 1e8), true);
+  activity.add(createEvent("stored", 1e8));
+  const seconds = activity.listRecentSeconds(Date.now() + 1000, []);
   assert.deepEqual(seconds.flatMap(({ counts }) => [...counts]), [["a", 1]]);
 });

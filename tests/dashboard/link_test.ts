@@ -7,7 +7,13 @@ Deno.test("a link keeps the search, the topic, the time and the open dialog", ()
     { search: 'a+b & "c"=#%', topic: "session.1:é", since: "2026-12-01T08:00:00.123456789Z", until: undefined },
     { search: "red", topic: undefined, since: undefined, until: "2026-12-01T08:00:00.123456789Z" },
   ];
-  const dialogs = { group: "resize", state: "dead", job: "2026-12-01T08:00:00,1+00:00_a", scheduled: "key-1" } as const;
+  const dialogs = {
+    event: "7",
+    group: "resize",
+    state: "dead",
+    job: "2026-12-01T08:00:00,1+00:00_a",
+    scheduled: "key-1",
+  } as const;
   for (const view of views) {
     assert.deepEqual(parseViewHash(formatViewHash({ ...view, ...dialogs })), { ...view, ...dialogs });
   }

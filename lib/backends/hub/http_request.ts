@@ -71,6 +71,7 @@ export function resolveHubPath({ url }: HubAddress, path: string): URL {
  * Sends an HTTP request to a hub.
  *
  * @param path a path relative to the address, since a proxy may serve the hub under a prefix
+ * @param signal cancels the request
  * @throws {Error} If the hub cannot be reached.
  * @throws {DOMException} If the hub times out, before or during its response.
  */
@@ -79,10 +80,13 @@ export async function sendHubRequest(
   method: string,
   path: string,
   body: string | undefined,
+  signal?: AbortSignal,
 ): Promise<HubResponse> {
   const { token, ca } = address;
   const target = resolveHubPath(address, path);
   const abortController = new AbortController();
+  const abort = () => abortController.abort();
+  signal?.addEventListener("abort", abort);
   try {
     const response = await awaitResponse((denoNetwork?.fetchWithProxyAndCa ?? fetch)(target, {
       method,
@@ -98,7 +102,9 @@ export async function sendHubRequest(
     const text = new TextDecoder().decode(bytes);
     return { status: response.status, code, tokenLength: token?.length ?? 0, bytes, text };
   } catch (error) {
-    abortController.abort();
+    abort();
     throw error;
+  } finally {
+    signal?.removeEventListener("abort", abort);
   }
 }

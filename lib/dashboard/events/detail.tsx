@@ -31,22 +31,27 @@ export function EventDetail({ event: { id, topic, time, line } }: { event: PageE
         facts={[...Object.entries(facts), ...Object.entries(headers)].map(([name, fact]) => [name, `${fact}`])}
       />
       <p class="line">
-        <Button onClick={() => navigate({ topic })}>Only this topic</Button>
+        <Button onClick={() => navigate({ topic, event: undefined })}>Only this topic</Button>
         <CopyButton label="Copy payload" text={payload.fullText} />
         <CopyButton label="Copy topic" text={topic} />
-        {canReadHistory.value && <CopyButton label="Copy link" text={formatLink({ topic, since: time })} />}
+        {canReadHistory.value && <CopyButton label="Copy link" text={formatLink({ topic, since: time, event: id })} />}
       </p>
       <Payload payload={payload} />
     </div>
   );
 }
 
-/** A button that copies a text to the clipboard, and then shows whether that worked. */
+/** A button that copies a text to the clipboard, and then shows whether that worked, until it loses the focus. */
 export function CopyButton({ label, text }: { label: string; text: string }) {
-  const [displayText, setDisplayText] = useState(label);
+  const [report, setReport] = useState<string>();
+  const copy = async (button: HTMLElement) => {
+    // A shorter label would move the next buttons.
+    button.style.minWidth = `${button.offsetWidth}px`;
+    setReport(await copyToClipboard(text) ? "Copied" : "Not copied");
+  };
   return (
-    <Button onClick={async () => setDisplayText(await copyToClipboard(text) ? "Copied" : "Not copied")}>
-      {displayText}
+    <Button onClick={({ currentTarget }) => copy(currentTarget)} onBlur={() => setReport(undefined)}>
+      {report ?? label}
     </Button>
   );
 }
@@ -116,7 +121,7 @@ function Members({ branch, expandBudget }: BranchProps) {
       })}
       {remaining > 0 && (
         <li>
-          <Button onClick={({ currentTarget }) => showMore(currentTarget)}>
+          <Button data-repeats onClick={({ currentTarget }) => showMore(currentTarget)}>
             Show more: {formatCount(remaining)} left
           </Button>
         </li>

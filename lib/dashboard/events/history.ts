@@ -6,6 +6,7 @@
  */
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
+import { addNanosecond } from "../format.ts";
 import { EventRing, type PageEvent } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";
 import type { Period } from "./view_hash.ts";
@@ -45,6 +46,9 @@ export class History {
   readonly #bounds: readonly [since: number, until: number];
   /** The page begins at this time. */
   #pageStart: string;
+  /** Whether unread events of other topics may have that very time, and the id of the first event that was read. */
+  #mayHaveTies = false;
+  #firstId: string | undefined;
   /** Where the next page begins. */
   #nextPageStart: RawSubscribeOptions["from"];
 
@@ -79,7 +83,7 @@ export class History {
     const report = (isEnd: boolean, searchedTo?: string) => {
       const last = events.at(-1)?.id;
       if (last !== undefined) {
-        this.#pageStart = events[0].time;
+        [this.#pageStart, this.#firstId, this.#mayHaveTies] = [events[0].time, events[0].id, true];
         this.#nextPageStart = { after: last };
       } else if (searchedTo !== undefined) {
         this.#nextPageStart = { since: searchedTo };
@@ -110,7 +114,7 @@ export class History {
     let events: readonly PageEvent[] = [];
     let isComplete = false;
     for (let count = INITIAL_CHUNK_EVENTS; !isComplete;) {
-      const found = new EventRing<PageEvent>(MAX_PAGE_EVENTS - events.length, MAX_PAGE_CHARACTERS);
+      const found = new EventRing(MAX_PAGE_EVENTS - events.length, MAX_PAGE_CHARACTERS);
       const requestedAt = performance.now();
       let firstResponseAt = requestedAt;
       let earliestTime: string | undefined;
@@ -120,24 +124,29 @@ export class History {
         // The hub selects the events by date, but sends them in the order of their arrival.
         if (earliestTime === undefined || time < earliestTime) earliestTime = time;
       };
-      await this.#readStored(
-        { filters, texts, from: { last: count }, before: this.#pageStart, onProgress },
-        (event) => {
-          onProgress(event.time);
-          if (matches(event)) isFull = found.insertByDate(event) > 0 || isFull;
-          return true;
-        },
-        signal,
-      );
+      const readsTies = this.#mayHaveTies;
+      const range = readsTies
+        ? { from: { since: this.#pageStart }, before: addNanosecond(this.#pageStart) }
+        : { from: { last: count }, before: this.#pageStart };
+      await this.#readStored({ filters, texts, ...range, onProgress }, (event) => {
+        if (readsTies && event.id === this.#firstId) return false;
+        onProgress(event.time);
+        if (matches(event)) isFull = found.insertByDate(event) > 0 || isFull;
+        return true;
+      }, signal);
       if (signal.aborted) return;
       events = [...found.list(), ...events];
       isFull ||= events.length >= MAX_PAGE_EVENTS;
       // A chunk with few events is not the end: the hub also counts events that it does not send to this user.
-      const isEnd = !isFull && (earliestTime === undefined || parseEpochMs(earliestTime) < this.#bounds[0]);
+      const hasReachedStart = earliestTime === undefined || parseEpochMs(earliestTime) < this.#bounds[0];
+      const isEnd = !isFull && !readsTies && hasReachedStart;
+      this.#mayHaveTies = isFull || (!readsTies && !isEnd);
+      this.#firstId = events.at(0)?.id ?? this.#firstId;
       this.#pageStart = (isFull ? events[0].time : earliestTime) ?? this.#pageStart;
       const last = events.at(-1)?.id;
       if (last !== undefined) this.#nextPageStart = { after: last };
       isComplete = isFull || isEnd;
+      if (readsTies && !isFull) continue;
       onPage({ events, isEnd, searchedTo: isComplete ? undefined : this.#pageStart });
       // The hub seeks the first event of each request. Larger requests keep that below a third of the time.
       if (performance.now() - firstResponseAt < 2 * (firstResponseAt - requestedAt)) count *= 2;

@@ -4,6 +4,7 @@
  * @module
  */
 import { signal } from "@preact/signals";
+import { isExpired } from "../../core/event/headers.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { formatEventTime, pluralize } from "../format.ts";
 import { type EventPage, History, type Selection } from "./history.ts";
@@ -30,6 +31,8 @@ export class HistoryPager {
   #eventNoun = "";
   #periodSuffix = "";
   #readController = new AbortController();
+  /** Describes the shown page with fewer events; `undefined` if the text is about something else. */
+  #describeRest: ((events: readonly PageEvent[]) => string) | undefined;
 
   constructor(read: ReadStored) {
     this.#read = read;
@@ -50,6 +53,13 @@ export class HistoryPager {
     this.events.value = [];
   }
 
+  /** Removes the expired events from the page. */
+  dropExpired(): void {
+    if (!this.events.value.some(isExpired)) return;
+    this.events.value = this.events.value.filter((event) => !isExpired(event));
+    if (!this.isReading.value) this.text.value = this.#describeRest?.(this.events.value) ?? this.text.value;
+  }
+
   /** Stops the search. The next search continues where this one stopped. */
   stop(): void {
     this.#readController.abort();
@@ -67,6 +77,7 @@ export class HistoryPager {
         if (page.events.length > 0 && size === 0) this.pageChange.value = { direction };
         size = page.events.length;
         text = this.#describePage(page, direction);
+        if (size > 0) this.#describeRest = (events) => this.#describePage({ ...page, events }, direction);
         this.text.value = `${text}…`;
       });
     } catch (error) {
@@ -81,6 +92,7 @@ export class HistoryPager {
   #restartRead(): AbortController {
     this.stop();
     this.text.value = "Reading…";
+    this.#describeRest = undefined;
     this.isReading.value = true;
     return this.#readController = new AbortController();
   }

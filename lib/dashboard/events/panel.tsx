@@ -5,17 +5,19 @@
  * @module
  */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { parseEpochMs } from "../../platform/time/clock.ts";
-import { formatCount, formatEventTime, formatLocalTime, pluralize } from "../format.ts";
-import { historyPager, showsHistory, tail, topics } from "../state.ts";
+import { addNanosecond, formatCount, formatEventTime, pluralize } from "../format.ts";
+import { canReadHistory, connection } from "../state.ts";
+import { limitToToken, LoadNote } from "../status.tsx";
+import { topics } from "../topic_state.ts";
 import { Button, Panel, TruncatedName } from "../widgets/controls.tsx";
-import { bindColor, Plot, type PlotOptions } from "../widgets/plot.tsx";
-import { Scroller, useViewport } from "../widgets/scroller.tsx";
+import { Scroller, useStableRows, useViewport } from "../widgets/scroller.tsx";
 import { EventDetail } from "./detail.tsx";
-import { formatPayloadPreview, parseNumericPayload } from "./payload.ts";
+import { formatPayloadPreview } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
+import { historyPager, matches, showsHistory, tail, topicRefusal } from "./state.ts";
 import { MAX_ROWS } from "./tail.ts";
-import { LIVE_PERIOD, navigate, selectedTopic } from "./view.ts";
+import { ValuePlot } from "./value_plot.tsx";
+import { isFiltered, LIVE_PERIOD, navigate, selectedTopic, selection } from "./view.ts";
 
 const KEYBOARD_HINT = "Use the arrow keys to move; Enter opens an event.";
 
@@ -38,27 +40,25 @@ export function EventsPanel() {
   );
   return (
     <Panel id="events" title="Events" toolbar={bar}>
-      {topic !== undefined && <ValuePlot key={topic} />}
-      {showsHistory.value ? <HistoryList /> : <TailList />}
+      <div class="still">{topic !== undefined && <ValuePlot key={topic} />}</div>
+      {showsHistory.value ? <HistoryList /> : <TailList key={selection.value} />}
     </Panel>
   );
 }
 
+/** The state shares the line of the buttons. A line of its own would move the row whose click has paused the list. */
 function TailToolbar() {
-  const isPaused = tail.isPaused.value;
-  const dropped = tail.droppedCount.value;
-  const limit = dropped === 0
-    ? `The newest ${formatCount(MAX_ROWS)} are kept`
-    : `Older ones dropped: ${formatCount(dropped)}`;
+  const [isPaused, newCount] = [tail.isPaused.value, tail.newCount.value];
+  const reason = isPaused ? "Paused" : tail.isDeferred.value && "Held under the pointer";
+  const limit = newCount > MAX_ROWS ? ` The newest ${formatCount(MAX_ROWS)} are kept.` : "";
+  const state = reason ? `${reason}; ${pluralize(newCount, "new event")}.${limit}` : "";
   return (
     <>
+      <p id="tail-state" class="note cut" title={state}>{state}</p>
       <span class="tools">
         <Button id="pause" onClick={() => tail.setPaused(!isPaused)}>{isPaused ? "Resume" : "Pause"}</Button>
         <Button onClick={() => tail.clear()}>Clear</Button>
       </span>
-      <p id="tail-state" class="row note">
-        {isPaused && `Paused; ${pluralize(tail.queuedCount.value, "new event")}. ${limit}.`}
-      </p>
       <span class="unseen" role="status">{isPaused ? "Paused" : "Live"}</span>
     </>
   );
@@ -66,39 +66,64 @@ function TailToolbar() {
 
 /**
  * The list of live events. New ones come in at the top and would move the rows that the user reads, so scrolling or
- * opening a row pauses the tail.
+ * opening a row pauses the tail. A row's key is its position, since new texts take far less time than new rows.
  */
 function TailList() {
   const viewport = useViewport();
   const events = tail.events.value;
   const renderedEvents = events.slice(0, viewport.end);
   const pause = () => tail.setPaused(true);
+  const getRowProps = useOpenEvents(pause);
   useLayoutEffect(() => {
     if (!tail.isPaused.value) viewport.ref.current?.scrollTo(0, 0);
   }, [tail.isPaused.value]);
-  const emptyMessage = topics.size === 0 ? "No events yet." : "No event matches so far.";
   return (
     <Scroller id="tail" label={`Events, newest first. ${KEYBOARD_HINT}`} viewport={viewport} onMove={pause}>
       <ol id="tail" style={{ paddingBottom: `${(events.length - renderedEvents.length) * viewport.rowHeight}px` }}>
-        {renderedEvents.map((event, index) => <Row key={index} event={event} onOpen={pause} />)}
+        {renderedEvents.map((event, index) => <Row key={index} {...getRowProps(event)} />)}
       </ol>
-      {events.length === 0 && <p class="empty">{tail.isReading.value ? "Reading earlier events…" : emptyMessage}</p>}
+      <TailNote last={events.at(-1)} />
     </Scroller>
   );
 }
 
+/** Says why the list is empty, or offers the events that it has no room for. */
+function TailNote({ last }: { last: PageEvent | undefined }) {
+  const { scan, isExact } = matches.value ?? {};
+  const hasMore = (scan?.tally.count ?? 0) > tail.events.value.length + tail.newCount.value;
+  const emptyNote = tail.wasCleared.value
+    ? "The list was cleared."
+    : tail.newCount.value > 0
+    ? ""
+    : formatNoEvents(!isFiltered.value ? "No events yet" : isExact ? "No event matches" : "No event matches so far");
+  return (
+    <LoadNote id="tail-note" isLoading={last === undefined && scan?.isRunning} error={topicRefusal.value}>
+      {last === undefined
+        ? emptyNote
+        : hasMore && canReadHistory.value && (
+          <Button onClick={() => navigate({ until: addNanosecond(last.time) })}>Show earlier events</Button>
+        )}
+    </LoadNote>
+  );
+}
+
+function formatNoEvents(sentence: string): string {
+  return selection.value.filters.every((filter) => connection.mayRead(filter))
+    ? `${sentence}.`
+    : limitToToken(sentence);
+}
+
 function HistoryToolbar() {
+  const [isReading, text] = [historyPager.isReading.value, historyPager.text.value];
   return (
     <>
       <span class="tools">
-        <Button onClick={() => historyPager.loadPage("earlier")}>Earlier</Button>
-        <Button onClick={() => historyPager.loadPage("later")}>Later</Button>
-        <Button aria-disabled={!historyPager.isReading.value} onClick={() => historyPager.stop()}>Stop</Button>
+        <Button data-repeats onClick={() => historyPager.loadPage("earlier")}>Earlier</Button>
+        <Button data-repeats onClick={() => historyPager.loadPage("later")}>Later</Button>
+        <Button aria-disabled={!isReading} onClick={() => historyPager.stop()}>Stop</Button>
         <Button class="primary" onClick={() => navigate(LIVE_PERIOD)}>Back to live</Button>
       </span>
-      <p id="past-state" class="row note" role="status" aria-busy={historyPager.isReading.value}>
-        {historyPager.text.value}
-      </p>
+      <p id="past-state" class="row note" role="status" aria-busy={isReading}>{!topicRefusal.value && text}</p>
     </>
   );
 }
@@ -106,90 +131,53 @@ function HistoryToolbar() {
 function HistoryList() {
   const viewport = useViewport();
   const pageChange = historyPager.pageChange.value;
+  const rows = useStableRows("past", historyPager.events.value, "id", [pageChange, selection.value]);
+  const getRowProps = useOpenEvents();
   useLayoutEffect(() => {
     const scroller = viewport.ref.current;
     scroller?.scrollTo(0, pageChange?.direction === "earlier" ? scroller.scrollHeight : 0);
   }, [pageChange]);
   return (
     <Scroller id="past" label={`Stored events, oldest first. ${KEYBOARD_HINT}`} viewport={viewport}>
-      <ol id="past">{historyPager.events.value.map((event) => <Row key={event.id} event={event} />)}</ol>
+      <ol id="past">{rows.map(({ row, isGone }) => <Row key={row.id} {...getRowProps(row)} isGone={isGone} />)}</ol>
+      <LoadNote id="past-note" isLoading={rows.length === 0 && historyPager.isReading.value} error={topicRefusal.value}>
+        {rows.length === 0 && formatNoEvents("No event was found")}
+      </LoadNote>
     </Scroller>
   );
 }
 
-/** One event. The tail reuses its rows, which is far faster than creating them; a row closes when its event changes. */
-function Row({ event, onOpen }: { event: PageEvent; onOpen?: () => void }) {
-  const [opened, setOpened] = useState<PageEvent>();
-  const isOpen = opened === event;
-  const toggle = () => {
-    if (!isOpen) onOpen?.();
-    setOpened(isOpen ? undefined : event);
+interface RowProps {
+  readonly event: PageEvent;
+  readonly isOpen: boolean;
+  readonly isGone?: boolean;
+  onToggle(): void;
+}
+
+/** Remembers which events of a list are open, whichever rows show them. Returns the properties of an event's row. */
+function useOpenEvents(onOpen?: () => void): (event: PageEvent) => RowProps {
+  const [opened, setOpened] = useState<readonly PageEvent[]>([]);
+  return (event) => {
+    const isOpen = opened.includes(event);
+    const onToggle = () => {
+      if (!isOpen) onOpen?.();
+      setOpened((opened) => isOpen ? opened.filter((other) => other !== event) : [...opened, event]);
+    };
+    return { event, isOpen, onToggle };
   };
+}
+
+function Row({ event, isOpen, isGone, onToggle }: RowProps) {
   const shared = topics.getSharedLength(event.topic);
   // A list may have a thousand rows, and is drawn again for each one that the user scrolls to.
   return useMemo(() => (
-    <li>
-      <button type="button" class="event code" tabindex={-1} aria-expanded={isOpen} onClick={toggle}>
+    <li class={isGone ? "gone" : undefined}>
+      <button type="button" class="event code" tabindex={-1} aria-expanded={isOpen} onClick={onToggle}>
         <span class="time cut">{formatEventTime(event.time)}</span>{" "}
         <TruncatedName class="topic" name={event.topic} shared={shared} />{" "}
         <span class="payload cut">{formatPayloadPreview(event.line)}</span>
       </button>
-      {isOpen && <EventDetail event={event} />}
+      {isOpen && <EventDetail key={event.id} event={event} />}
     </li>
-  ), [event, isOpen, shared]);
-}
-
-/** Width of a digit on an axis, in pixels. */
-const DIGIT_WIDTH_PX = 7;
-
-/**
- * The plot of the listed events, if most of their payloads are numbers. Another payload, such as a sensor's
- * `unavailable`, breaks the line.
- */
-function ValuePlot() {
-  const events = showsHistory.value ? historyPager.events.value : tail.events.value;
-  const [pointedIndex, setPointedIndex] = useState<number>();
-  const data = useMemo((): [number[], (number | null)[]] => {
-    const sorted = events.toSorted((a, b) => a.time < b.time ? -1 : 1);
-    return [sorted.map(({ time }) => parseEpochMs(time)), sorted.map(({ line }) => parseNumericPayload(line) ?? null)];
-  }, [events]);
-  const [times, values] = data;
-  const numbers = values.filter((value) => value !== null);
-  if (numbers.length < 2 || numbers.length <= values.length / 2) return null;
-  const summary = `${pluralize(numbers.length, "value")} from ${Math.min(...numbers)} to ${Math.max(...numbers)}`;
-  const index = Math.min(pointedIndex ?? Infinity, values.length - 1);
-  return (
-    <div class="values">
-      <p class="line">
-        <span id="value">
-          <b>{values[index] ?? "No number"}</b> at {formatLocalTime(times[index])}
-        </span>
-        <span id="values-note" class="note tools">{summary}</span>
-      </p>
-      <Plot id="values" label={`Plot of ${summary}`} data={data} createOptions={() => createOptions(setPointedIndex)} />
-    </div>
-  );
-}
-
-function createOptions(onPoint: (index: number | undefined) => void): PlotOptions {
-  return {
-    cursor: { y: false, drag: { x: false } },
-    series: [{}, { stroke: bindColor("--bar"), width: 2 }],
-    scales: {
-      x: { range: (_plot, min, max) => [Math.min(min, max - 1000), max] },
-      y: {
-        range(_plot, min, max) {
-          // uPlot cannot step through a range that is near the precision of its numbers.
-          const margin = Math.max((max - min || Math.abs(max) || 1) / 10, Math.abs(max) * 1e-9, 1e-12);
-          return [min - margin, max + margin];
-        },
-      },
-    },
-    yAxis: {
-      // uPlot would round to three decimals.
-      values: (_plot, ticks) => ticks.map(String),
-      size: (_plot, labels) => DIGIT_WIDTH_PX * (1 + Math.max(3, ...(labels ?? []).map(({ length }) => length))),
-    },
-    hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? undefined)] },
-  };
+  ), [event, isOpen, isGone, shared]);
 }

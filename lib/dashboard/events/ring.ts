@@ -17,15 +17,9 @@ export interface PageEvent {
   readonly deadline?: number;
 }
 
-/** An event that has been received. */
-export interface SequencedEvent extends PageEvent {
-  /** Number of events that the page received before this one. */
-  readonly order: number;
-}
-
 /** Events in the order in which they were received. The oldest make room for new ones. */
-export class EventRing<Item extends PageEvent = SequencedEvent> {
-  #items: Item[] = [];
+export class EventRing {
+  #items: PageEvent[] = [];
   #characters = 0;
   readonly #maxItems: number;
   readonly #maxCharacters: number;
@@ -44,16 +38,24 @@ export class EventRing<Item extends PageEvent = SequencedEvent> {
   }
 
   /** Adds an event. Returns how many it dropped to make room. */
-  push(event: Item): number {
+  push(event: PageEvent): number {
     return this.#add(event, this.#items.length);
   }
 
-  /** Adds an event before those with a later date. Returns how many events it dropped to make room. */
-  insertByDate(event: Item): number {
-    return this.#add(event, this.#items.findLastIndex(({ time }) => time <= event.time) + 1);
+  /**
+   * Adds an event before those with a later date, unless the ring has it. Returns how many events it dropped to make
+   * room, which may be this one.
+   */
+  insertByDate(event: PageEvent): number {
+    if (this.size === this.#maxItems && event.time < (this.#items[0]?.time ?? "")) return 1;
+    const index = this.#items.findLastIndex(({ time }) => time <= event.time) + 1;
+    for (let same = index - 1; this.#items[same]?.time === event.time; same--) {
+      if (this.#items[same].id === event.id) return 0;
+    }
+    return this.#add(event, index);
   }
 
-  #add(event: Item, index: number): number {
+  #add(event: PageEvent, index: number): number {
     this.#items.splice(index, 0, event);
     this.#characters += event.line.length;
     let dropped = 0;
@@ -71,7 +73,7 @@ export class EventRing<Item extends PageEvent = SequencedEvent> {
   }
 
   /** Returns all events, the oldest first. */
-  list(): Item[] {
+  list(): PageEvent[] {
     return [...this.#items];
   }
 }

@@ -21,6 +21,8 @@ export interface View extends Period {
   readonly search: string;
   /** The only topic whose events are listed, if the user has chosen one. */
   readonly topic: string | undefined;
+  /** Id of the event whose dialog is open. `topic` and `since` are its topic and its time. */
+  readonly event: string | undefined;
   /** The work group whose dialog is open. */
   readonly group: string | undefined;
   /** The state of the jobs that the group's dialog lists; `undefined` for the recent jobs. */
@@ -39,6 +41,7 @@ export function parseViewHash(hash: string): View {
     topic: parameters.get("topic") || undefined,
     since: parseTime(parameters.get("since") ?? ""),
     until: parseTime(parameters.get("until") ?? ""),
+    event: parameters.get("event") || undefined,
     group: parameters.get("group") || undefined,
     state: JOB_STATES.find((state) => state === parameters.get("state")),
     job: parameters.get("job") || undefined,

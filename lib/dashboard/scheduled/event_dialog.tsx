@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { useState } from "preact/hooks";
-import { errorMessage } from "../../platform/runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import type { DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { Payload } from "../events/detail.tsx";
@@ -13,7 +12,10 @@ import { navigate } from "../events/view.ts";
 import { formatFullTime, formatRelativeTime } from "../format.ts";
 import { usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
-import { Button, DescriptionList, Dialog } from "../widgets/controls.tsx";
+import { LoadNote } from "../status.tsx";
+import { ActionButton, Outcome, type Question, type Task, useAction } from "../widgets/action.tsx";
+import { DescriptionList } from "../widgets/controls.tsx";
+import { Dialog } from "../widgets/dialog.tsx";
 
 /** Time between two requests for the event, in milliseconds. It may be published or replaced meanwhile. */
 const POLL_INTERVAL_MS = 3000;
@@ -28,18 +30,16 @@ export function EventDialog({ id, summary }: { id: string; summary: DelayedSumma
   const getIntervalMs = (event: unknown) => event === "gone" ? Infinity : POLL_INTERVAL_MS;
   const { value, error } = usePoll(() => readEvent(id, summary), getIntervalMs);
   const close = () => navigate({ scheduled: undefined });
-  const [cancelError, setCancelError] = useState<string>();
-  const cancel = async () => {
-    try {
-      if (await connection.later.cancel(id)) close();
-      else setCancelError("Cannot cancel the event: it has already been published or cancelled.");
-    } catch (error) {
-      setCancelError(errorMessage(error));
-    }
-  };
+  const action = useAction();
   const event = value === "gone" ? undefined : value;
-  const problem = cancelError ?? (value === "gone" ? GONE : error);
   const { topic = "Scheduled event", time, key, cron, tz } = event ?? summary ?? {};
+  const cancel: Task = async (ask) => {
+    if (!await ask(createQuestion(topic, cron))) return undefined;
+    if (!await connection.later.cancel(id)) {
+      throw new BusError("conflict", "Cannot cancel the event: it has already been published or cancelled.");
+    }
+    close();
+  };
   const due = time && `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
   const times = cron === undefined ? { ...due && { due } } : { schedule: `${cron} (${tz})`, "next run": due };
   const facts = { ...times, ...key && { key }, id };
@@ -48,17 +48,26 @@ export function EventDialog({ id, summary }: { id: string; summary: DelayedSumma
       <div class="detail">
         <DescriptionList facts={[...Object.entries(facts), ...Object.entries(event?.headers ?? {})]} />
         <p class="line">
-          {event && (
-            <Button class="bad" onClick={cancel}>
-              {cron === undefined ? "Cancel event" : "Cancel all future runs"}
-            </Button>
-          )}
-          <span class="warn" role="status">{problem}</span>
+          <ActionButton class="bad" action={action} task={cancel} isDisabled={event === undefined}>
+            {cron === undefined ? "Cancel event" : "Cancel all future runs"}
+          </ActionButton>
         </p>
+        <Outcome id="scheduled-outcome" action={action} />
         {event && <Payload payload={event.payload} />}
       </div>
+      <LoadNote id="scheduled-event-note" isLoading={value === undefined} error={error}>
+        {value === "gone" && GONE}
+      </LoadNote>
     </Dialog>
   );
+}
+
+function createQuestion(topic: string, cron: string | undefined): Question {
+  const answer = cron === undefined ? "Cancel 1 delayed event" : "Cancel 1 schedule";
+  const consequence = cron === undefined
+    ? "The event will not be published, and its payload is lost."
+    : `None of its future runs (${cron}) will be published, and its payload is lost.`;
+  return { title: `${answer} of ${topic}?`, consequence, answer };
 }
 
 async function readEvent(id: string, summary: DelayedSummary | undefined) {

@@ -6,14 +6,16 @@
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatSize } from "../../platform/encoding/bytes.ts";
-import type { DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
+import { hasCode } from "../../platform/runtime/errors.ts";
+import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { navigate, view } from "../events/view.ts";
 import { formatCount, formatFullTime, formatRelativeTime } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
-import { connection, currentTime } from "../state.ts";
+import { connection, currentTime, trouble } from "../state.ts";
+import { LoadNote } from "../status.tsx";
 import { Button, NameCell, NO_AUTOCORRECT, Panel, RadioGroup } from "../widgets/controls.tsx";
-import { Scroller, useStableOrder } from "../widgets/scroller.tsx";
+import { Scroller, useStableRows } from "../widgets/scroller.tsx";
 import { EventDialog } from "./event_dialog.tsx";
 
 /** Time between two requests for the page, in milliseconds. */
@@ -22,27 +24,37 @@ const POLL_INTERVAL_MS = 3000;
 /** Number of events on a page. */
 const PAGE_SIZE = 25;
 
-/** The panel of the events, if there are any. */
+const NO_EVENTS: DelayedPage = { delayed: 0, recurring: 0, matching: 0, events: [] };
+
+function listPage(query: DelayedPageQuery): Promise<DelayedPage> {
+  return connection.later.listPage(query)
+    .catch((error) => hasCode(error, "unsupported", "forbidden") ? NO_EVENTS : Promise.reject(error));
+}
+
+/** The panel of the events, if there are any, and the dialog of the event that the URL names. */
 export function Scheduled() {
   const kind = useSignal<DelayedPageQuery["kind"]>("all");
   const [typedText, setTypedText] = useState("");
   const topic = useDebounced(typedText.trim());
   const [offset, setOffset] = useState(0);
   const openId = view.value.scheduled;
-  const { value: page, error } = usePoll(
-    () => connection.later.listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
+  const subject = [kind.value, topic, offset];
+  const { value: page, lastValue, error } = usePoll(
+    () => listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
     () => POLL_INTERVAL_MS,
-    [kind.value, topic, offset, openId],
+    { subject, refreshOn: [openId] },
   );
-  const { delayed = 0, recurring = 0, matching = 0, events = [] } = page ?? {};
+  // The last page stays until the next one comes, so that the panel keeps its size.
+  const { delayed, recurring, matching, events } = lastValue ?? NO_EVENTS;
   const lastOffset = Math.max(0, Math.ceil(matching / PAGE_SIZE) - 1) * PAGE_SIZE;
   useLayoutEffect(() => setOffset(0), [kind.value, topic]);
   // The last page disappears when enough events have been published.
   useLayoutEffect(() => setOffset((offset) => Math.min(offset, lastOffset)), [lastOffset]);
-  const rows = useStableOrder("scheduled", events, "id");
-  // Before the first response, the user may have to enter a token, which a modal dialog would prevent.
-  const isOpen = openId !== undefined && (page ?? error) !== undefined;
-  if (delayed + recurring === 0 && !isOpen) return null;
+  const rows = useStableRows("scheduled", events, "id", [...subject, page === undefined]);
+  const summary = events.find(({ id }) => id === openId);
+  const dialog = openId !== undefined && <EventDialog key={openId} id={openId} summary={summary} />;
+  const hasError = error !== undefined && trouble.value === undefined;
+  const isShown = delayed + recurring + rows.length > 0 || typedText !== "" || hasError;
 
   const kinds = [
     ["all", "All"],
@@ -63,9 +75,8 @@ export function Scheduled() {
       {matching > PAGE_SIZE && <Pager offset={offset} count={matching} onMove={setOffset} />}
     </>
   );
-  return (
+  const panel = (
     <Panel id="scheduled" title="Scheduled" toolbar={toolbar}>
-      {error && <p class="bar bad" role="status">{error}</p>}
       <Scroller key={offset} id="scheduled" label="Scheduled events. Use the arrow keys to move; Enter opens an event.">
         <table>
           <thead>
@@ -76,12 +87,21 @@ export function Scheduled() {
               <th class="number due">Due</th>
             </tr>
           </thead>
-          <tbody id="scheduled">{rows.map((event) => <Row key={event.id} event={event} />)}</tbody>
+          <tbody id="scheduled">
+            {rows.map(({ row, isGone }) => <Row key={row.id} event={row} isGone={isGone} />)}
+          </tbody>
         </table>
-        <p class="empty">{matching === 0 && "No scheduled event matches."}</p>
+        <LoadNote id="scheduled-note" isLoading={page === undefined && rows.length === 0} error={error}>
+          {matching === 0 && "No scheduled event matches."}
+        </LoadNote>
       </Scroller>
-      {isOpen && <EventDialog key={openId} id={openId} summary={events.find(({ id }) => id === openId)} />}
     </Panel>
+  );
+  return (
+    <>
+      {isShown && panel}
+      {dialog}
+    </>
   );
 }
 
@@ -94,21 +114,24 @@ function Pager({ offset, count, onMove }: { offset: number; count: number; onMov
         {formatCount(offset + 1)}–{formatCount(end)} of {formatCount(count)}
       </span>
       <Button
+        data-repeats
         aria-label="Previous page"
         aria-disabled={!hasPrevious}
         onClick={() => hasPrevious && onMove(offset - PAGE_SIZE)}
       >
         ‹
       </Button>
-      <Button aria-label="Next page" aria-disabled={!hasNext} onClick={() => hasNext && onMove(end)}>›</Button>
+      <Button data-repeats aria-label="Next page" aria-disabled={!hasNext} onClick={() => hasNext && onMove(end)}>
+        ›
+      </Button>
     </span>
   );
 }
 
-function Row({ event }: { event: DelayedSummary }) {
+function Row({ event, isGone }: { event: DelayedSummary; isGone: boolean }) {
   const { id, topic, time, cron, tz } = event;
   return (
-    <tr onClick={() => navigate({ scheduled: id })}>
+    <tr class={isGone ? "gone" : undefined} onClick={() => navigate({ scheduled: id })}>
       <NameCell name={topic} aria-haspopup="dialog" />
       <td class="code cut minor">{formatPreview(event)}</td>
       {cron === undefined ? <td class="note">once</td> : <td class="code cut" title={`${cron} (${tz})`}>{cron}</td>}

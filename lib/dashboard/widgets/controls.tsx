@@ -5,7 +5,7 @@
  * @module
  */
 import type { AriaAttributes, ComponentChildren, ComponentProps } from "preact";
-import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { useId } from "preact/hooks";
 import { splitName } from "../format.ts";
 
 /** Properties of a field for names, which a browser must not correct. */
@@ -87,7 +87,8 @@ export function RadioGroup<Value>({ id, legend, options, selected }: RadioGroupP
   );
 }
 
-interface PanelProps {
+/** Properties of a panel or a dialog. */
+export interface PanelProps {
   readonly id: string;
   readonly title: string;
   /** Notes and buttons beside the title. */
@@ -99,32 +100,11 @@ interface PanelProps {
 export function Panel({ id, title, toolbar, children }: PanelProps) {
   return (
     <section id={`${id}-panel`} class={`panel ${id}`} aria-label={title}>
-      <div class="bar">
+      <div class="bar still">
         <h2>{title}</h2>
         {toolbar}
       </div>
       {children}
     </section>
-  );
-}
-
-/** A modal dialog, which is open while it is rendered. `onClose` has to remove it. */
-export function Dialog({ id, title, toolbar, children, onClose }: PanelProps & { onClose(): void }) {
-  const ref = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => {
-    const dialog = ref.current;
-    dialog?.showModal();
-    // Returns the focus to the element that had it before.
-    return () => dialog?.close();
-  }, []);
-  return (
-    <dialog id={id} ref={ref} aria-label={title} onCancel={onClose} onClose={() => ref.current && onClose()}>
-      <div class="bar">
-        <h2>{title}</h2>
-        {toolbar}
-        <Button class="close" autofocus onClick={onClose}>Close</Button>
-      </div>
-      {children}
-    </dialog>
   );
 }

@@ -7,6 +7,7 @@
  */
 import type { ComponentChildren, RefObject } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { pointedId } from "../gestures.ts";
 
 /** Selects the button of each row. */
 const ROW_SELECTOR = 'button[tabindex="-1"]';
@@ -14,6 +15,8 @@ const ROW_SELECTOR = 'button[tabindex="-1"]';
 const DEFAULT_ROW_HEIGHT_PX = 24;
 /** Number of rows above and below those in view, for the arrow keys. */
 const OVERSCAN_ROWS = 3;
+/** Number of rows by which a list may grow under the pointer, since it keeps those that have gone. */
+const MAX_GONE_ROWS = 200;
 
 /** The rows that a long list has to draw, since a frame has no time for thousands. */
 export interface Viewport {
@@ -51,34 +54,33 @@ export function useViewport(): Viewport {
   return { ref, start, end, rowHeight, measure };
 }
 
-/** Options of {@linkcode useStableOrder}. */
-interface StableOrderOptions {
-  /** Values that the user chooses, such as the sort column. A change of one applies the new order at once. */
-  readonly resetOn?: readonly unknown[];
-  /** Whether a row also stays in place if it is no longer among the given ones. */
-  readonly keepsMissing?: boolean;
+/** A row to draw. */
+export interface StableRow<Row> {
+  readonly row: Row;
+  /** Whether the row only keeps its place, and is no longer among the given ones. */
+  readonly isGone: boolean;
 }
 
 /**
- * Returns the rows to draw in a {@linkcode Scroller}. While the pointer or the keyboard's focus is in it, the rows keep
- * their order and new ones are added at the end, so that a click hits the row that the user aimed at.
+ * Returns the rows to draw in a {@linkcode Scroller}. While the pointer or the keyboard's focus is in it, each row keeps
+ * its place and new ones are added at the end, so that a click hits the row that the user aimed at.
  *
  * @param id the `id` of the scroller
  * @param key the property that identifies a row
+ * @param subject values that the user chooses, such as the sort column. A change of one applies the new rows at once
  */
-export function useStableOrder<Row>(
+export function useStableRows<Row>(
   id: string,
   rows: readonly Row[],
   key: keyof Row,
-  { resetOn = [], keepsMissing = false }: StableOrderOptions = {},
-): Row[] {
-  const drawn = useMemo(() => new Map<unknown, Row>(), resetOn);
-  const scroller = document.getElementById(`${id}-scroller`);
-  if (!scroller?.matches(":hover") && !scroller?.querySelector(":focus-visible")) drawn.clear();
+  subject: readonly unknown[] = [],
+): StableRow<Row>[] {
+  const drawn = useMemo(() => new Map<unknown, Row>(), subject);
+  const isHeld = pointedId.value === `${id}-scroller` || document.querySelector(`#${id}-scroller :focus-visible`);
+  if (!isHeld) drawn.clear();
+  for (const row of rows) if (drawn.has(row[key]) || drawn.size < rows.length + MAX_GONE_ROWS) drawn.set(row[key], row);
   const currentKeys = new Set<unknown>(rows.map((row) => row[key]));
-  for (const drawnKey of drawn.keys()) if (!keepsMissing && !currentKeys.has(drawnKey)) drawn.delete(drawnKey);
-  for (const row of rows) drawn.set(row[key], row);
-  return [...drawn.values()];
+  return Array.from(drawn, ([drawnKey, row]) => ({ row, isGone: !currentKeys.has(drawnKey) }));
 }
 
 interface ScrollerProps {

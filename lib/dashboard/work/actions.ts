@@ -1,13 +1,12 @@
 /**
- * The actions of an operator on a work group and its jobs.
+ * The tasks of an operator on a work group and its jobs.
  *
  * @module
  */
-import { signal } from "@preact/signals";
 import type { GroupStatus } from "../../core/work/work.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
 import { pluralize } from "../format.ts";
 import { connection } from "../state.ts";
+import type { Task } from "../widgets/action.tsx";
 
 /** The actions on jobs, with the words that report them. */
 const ACTION_LABELS = {
@@ -20,26 +19,37 @@ const ACTION_LABELS = {
 /** An action on jobs. */
 export type OperatorAction = keyof typeof ACTION_LABELS;
 
-/** Number of actions so far. Each change makes the page request the groups and jobs without waiting. */
-export const actionCount = signal(0);
+/** The verb and the consequence of each action on all dead jobs. */
+const BULK_ACTIONS = {
+  retry: ["Retry", "Workers run these jobs again, with all their effects."],
+  drop: ["Drop", "The group forgets these jobs and their attempts. Their events stay on the bus."],
+} as const;
 
-/** Pauses or resumes a group. Returns the outcome or the error, as a text. */
-export function togglePause({ name, paused }: GroupStatus): Promise<string> {
-  const request = paused ? connection.groups.resume(name) : connection.groups.pause(name);
-  return awaitOutcome(request.then(() => paused ? "Resumed" : "Paused. Running jobs continue, and no new job starts."));
+/** Pauses or resumes a group. */
+export async function togglePause({ name, paused }: GroupStatus): Promise<undefined> {
+  await connection.groups[paused ? "resume" : "pause"](name);
 }
 
-/** Changes some jobs, or all dead ones. Returns the outcome or the error, as a text. */
-export function changeJobs(group: string, action: OperatorAction, ids?: readonly string[]): Promise<string> {
+/** Changes jobs, and returns the report. */
+export async function changeJobs(group: string, action: OperatorAction, ids: readonly string[], deadOnly = false) {
   const { groups } = connection;
-  const request = action === "cancel"
-    ? groups.cancel(group, ids ?? [])
+  const count = action === "cancel"
+    ? await groups.cancel(group, ids)
     : action === "drop"
-    ? groups.drop(group, ids)
-    : groups.retry(group, ids, { restart: action === "restart" });
-  return awaitOutcome(request.then((count) => `${pluralize(count, "job")} ${ACTION_LABELS[action]}`));
+    ? await groups.drop(group, ids, { deadOnly })
+    : await groups.retry(group, ids, { restart: action === "restart", deadOnly });
+  return `${pluralize(count, "job")} ${ACTION_LABELS[action]}`;
 }
 
-function awaitOutcome(request: Promise<string>): Promise<string> {
-  return request.catch(errorMessage).finally(() => actionCount.value++);
+/** Returns a task that asks, and then changes the dead jobs that it has counted. A job that dies meanwhile stays. */
+export function createBulkTask(group: string, action: keyof typeof BULK_ACTIONS): Task {
+  return async (ask) => {
+    const ids = (await connection.groups.jobs(group, ["dead"])).map(({ id }) => id);
+    if (ids.length === 0) return "There is no dead job that your token may change.";
+    const [verb, consequence] = BULK_ACTIONS[action];
+    const answer = `${verb} ${pluralize(ids.length, "dead job")}`;
+    if (await ask({ title: `${answer} of ${group}?`, consequence, answer })) {
+      return await changeJobs(group, action, ids, true);
+    }
+  };
 }

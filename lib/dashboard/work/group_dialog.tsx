@@ -6,21 +6,23 @@
  */
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatGroupLimits, RECENT_STATES } from "../../core/work/format.ts";
-import { type GroupStatus, JOB_STATES, type JobState, type ListedJob } from "../../core/work/work.ts";
+import { type GroupStatus, JOB_STATES, type JobState } from "../../core/work/work.ts";
 import { MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
-import { toSingleLine } from "../events/payload.ts";
-import { replaceView, view } from "../events/view.ts";
-import { formatCount, formatEventTime, pluralize } from "../format.ts";
+import { navigate, replaceView, view } from "../events/view.ts";
+import { formatCount, pluralize } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
-import { Button, Dialog, NO_AUTOCORRECT, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
-import { Scroller, useStableOrder } from "../widgets/scroller.tsx";
-import { actionCount, changeJobs, type OperatorAction, togglePause } from "./actions.ts";
+import { LoadNote } from "../status.tsx";
+import { ActionButton, actionCount, Outcome, useAction } from "../widgets/action.tsx";
+import { NO_AUTOCORRECT, RadioGroup } from "../widgets/controls.tsx";
+import { Dialog } from "../widgets/dialog.tsx";
+import { changeJobs, createBulkTask, type OperatorAction, togglePause } from "./actions.ts";
 import { Job, useJob } from "./job.tsx";
+import { JobList } from "./job_list.tsx";
 import { mergeRunningJobs, Workers } from "./workers.tsx";
 
-/** Maximum number of jobs in the list. */
-const MAX_JOBS = 100;
+/** Number of jobs in the list, and of those that each request for more adds. */
+const JOBS_PER_PAGE = 100;
 
 /** Time between two requests for the workers and the jobs, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
@@ -35,86 +37,120 @@ const listedState = {
   },
 };
 
+const close = () => navigate({ group: undefined, state: undefined, job: undefined });
+
+/** The dialog of a group that the page does not know, with the reason. */
+export function MissingGroupDialog({ name, isLoading, error }: { name: string; isLoading: boolean; error?: string }) {
+  return (
+    <Dialog id="missing-group" title={name} onClose={close}>
+      <LoadNote id="missing-group-note" isLoading={isLoading} error={error}>
+        This group does not exist, or your token may not see it.
+      </LoadNote>
+    </Dialog>
+  );
+}
+
 /** The dialog. The URL holds the state of the listed jobs, and the selected job: at first the newest. */
-export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose(): void }) {
+export function GroupDialog({ group }: { group: GroupStatus }) {
   const { name, filters, paused, jobs: counts } = group;
   const { state, job: selectedId } = view.value;
-  const [outcome, setOutcome] = useState("");
   const [typedText, setTypedText] = useState("");
   const search = useDebounced(typedText.trim());
-  const { value: response, error } = usePoll(
-    () => fetchWorkersAndJobs(name, state, search),
+  const action = useAction([state, search]);
+  const [limit, setLimit] = useState(JOBS_PER_PAGE);
+  useLayoutEffect(() => setLimit(JOBS_PER_PAGE), [state, search]);
+  const { value: response, lastValue, error } = usePoll(
+    (signal) => fetchWorkersAndJobs(name, { state, search, limit }, signal),
     () => POLL_INTERVAL_MS,
-    [state, search, actionCount.value],
+    { subject: [state, search], refreshOn: [limit, actionCount.value] },
   );
-  const jobs = response?.search === search && response.state === state ? response.jobs : undefined;
+  const jobs = response?.jobs;
   const selected = useJob(name, selectedId, jobs?.find(({ id }) => id === selectedId)?.state);
-  const workers = response &&
-    mergeRunningJobs(response.workers, [...jobs ?? [], ...selected.value ? [selected.value] : []]);
+  const workers = lastValue &&
+    mergeRunningJobs(lastValue.workers, [...jobs ?? [], ...selected.value ? [selected.value] : []]);
   useLayoutEffect(() => {
     if (selectedId === undefined && search === typedText.trim()) replaceView({ job: jobs?.at(0)?.id });
   }, [jobs]);
 
-  const applyAction = async (action: OperatorAction, ids?: readonly string[]) => {
-    // The button is about to be removed, and the focus would be lost with it.
-    document.getElementById("jobs-scroller")?.focus();
-    setOutcome(await changeJobs(name, action, ids));
-    if (action === "drop") replaceView({ job: undefined });
+  const changeJob = async (change: OperatorAction, id: string) => {
+    const report = await changeJobs(name, change, [id]);
+    if (change === "drop" && view.value.job === id) {
+      // The button is about to be removed, and the focus would be lost with it.
+      document.getElementById("jobs-scroller")?.focus();
+      replaceView({ job: undefined });
+    }
+    return report;
   };
   const changeSearch = (text: string) => {
     setTypedText(text);
     replaceView({ job: undefined });
   };
-  const formatLabel = (label: string, count: number) => count === 0 ? label : `${label} ${formatCount(count)}`;
+  const running = workers?.reduce((sum, { running }) => sum + running, 0) ?? counts.running;
   const states: [JobState | undefined, string][] = [
     [undefined, search === "" ? "Recent" : "All"],
-    ["waiting", formatLabel("Waiting", counts.waiting)],
-    ["running", formatLabel("Running", workers?.reduce((sum, { running }) => sum + running, 0) ?? counts.running)],
-    ["retrying", formatLabel("Retrying", counts.retrying)],
-    ["dead", formatLabel("Dead letters", counts.dead)],
+    ["waiting", `Waiting ${formatCount(counts.waiting)}`],
+    ["running", `Running ${formatCount(running)}`],
+    ["retrying", `Retrying ${formatCount(counts.retrying)}`],
+    ["dead", `Dead letters ${formatCount(counts.dead)}`],
     ["done", "Done"],
     ["cancelled", "Cancelled"],
-    ["expired", formatLabel("Expired (TTL)", group.expired)],
+    // The group counts more expired jobs than it remembers.
+    ["expired", `Expired (TTL)${group.expired === 0 ? "" : ` ${formatCount(group.expired)} in all`}`],
   ];
   const facts = [filters.join(" "), pluralize(workers?.length ?? group.workers, "worker"), formatGroupLimits(group)];
   const bar = (
     <>
-      <span class="note">{facts.filter(Boolean).join(" · ")}</span>
-      <Button class={paused ? "tools primary" : "tools"} onClick={() => togglePause(group).then(setOutcome)}>
+      <span class="facts note">{facts.filter(Boolean).join(" · ")}</span>
+      <ActionButton id="pause-group" class={paused ? "primary" : ""} action={action} task={() => togglePause(group)}>
         {paused ? "Resume" : "Pause"}
-      </Button>
+      </ActionButton>
     </>
   );
   return (
-    <Dialog id="group" title={name} toolbar={bar} onClose={onClose}>
-      <Workers workers={workers} />
-      <div class="bar">
+    <Dialog id="group" title={name} toolbar={bar} onClose={close}>
+      <div class="still">
+        <Workers workers={workers} error={error} />
+      </div>
+      <div class="bar still">
         <RadioGroup id="job-states" legend="State of the jobs" options={states} selected={listedState} />
+      </div>
+      <div class="bar still job-tools">
         <input
           {...NO_AUTOCORRECT}
           id="job-search"
           type="text"
           aria-label="Search jobs"
-          placeholder="Search topics and payloads"
+          placeholder="Search topics, payloads and failures"
           maxlength={MAX_SEARCH_TERM_LENGTH}
           value={typedText}
           onInput={({ currentTarget }) => changeSearch(currentTarget.value)}
         />
-        <span id="group-note" class="note" role="status">{outcome}</span>
         {/* Beside a search, "all" would seem to mean its results. */}
-        {state === "dead" && search === "" && counts.dead > 0 && (
-          <span class="tools">
-            <Button onClick={() => applyAction("retry")}>Retry all</Button>
-            <Button onClick={() => applyAction("drop")}>Drop all</Button>
-          </span>
-        )}
+        {state === "dead" && search === "" &&
+          ([["retry", "Retry all"], ["drop", "Drop all"]] as const).map(([change, label]) => (
+            <ActionButton key={change} action={action} task={createBulkTask(name, change)} isDisabled={!counts.dead}>
+              {label}
+            </ActionButton>
+          ))}
       </div>
       <div class="panes">
-        <JobList key={`${state} ${search}`} jobs={jobs} search={search} error={error} />
+        <JobList
+          key={`${state} ${search}`}
+          jobs={jobs}
+          isSearch={search !== ""}
+          error={error}
+          onMore={response?.hasMore ? () => setLimit(limit + JOBS_PER_PAGE) : undefined}
+          onStop={() => changeSearch("")}
+        />
         <div id="job" tabindex={0} role="region" aria-label="Selected job">
-          <Job key={selectedId} group={name} result={selected} onChange={applyAction} />
+          {selectedId !== undefined && (
+            <Job key={selectedId} group={name} result={selected} action={action} change={changeJob} />
+          )}
         </div>
       </div>
+      <Outcome id="group-note" class="bar" action={action}>
+        {paused && "The group is paused. Running jobs continue, and no new job starts."}
+      </Outcome>
     </Dialog>
   );
 }
@@ -123,42 +159,16 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
  * Requests the workers and the jobs together, so that the dialog shows both as of the same moment. Without a state, it
  * lists the jobs that are not waiting; a search covers those, too.
  */
-async function fetchWorkersAndJobs(group: string, state: JobState | undefined, search: string) {
+async function fetchWorkersAndJobs(
+  group: string,
+  { state, search, limit }: { state: JobState | undefined; search: string; limit: number },
+  signal: AbortSignal,
+) {
+  const groups = connection.bindGroups(signal);
   const states = state !== undefined ? [state] : search === "" ? RECENT_STATES : JOB_STATES;
   const [workers, jobs] = await Promise.all([
-    connection.groups.workers(group),
-    connection.groups.jobs(group, states, { order: "newest", limit: String(MAX_JOBS), search }),
+    groups.workers(group),
+    groups.jobs(group, states, { order: "newest", limit: String(limit + 1), search }),
   ]);
-  return { state, search, workers, jobs };
-}
-
-/** The list of jobs, which are `undefined` until the hub has responded. */
-function JobList({ jobs, search, error }: { jobs?: readonly ListedJob[]; search: string; error?: string }) {
-  const rows = useStableOrder("jobs", jobs ?? [], "id");
-  const emptyNote = search === "" ? `No ${view.value.state ?? "recent"} jobs.` : "No job matches.";
-  const truncationNote = jobs?.length === MAX_JOBS && `Showing the newest ${MAX_JOBS} jobs. Search to find older ones.`;
-  const note = jobs === undefined ? search && "Searching…" : jobs.length === 0 ? emptyNote : truncationNote;
-  return (
-    <Scroller id="jobs" label="Jobs, newest first. Use the arrow keys to move; Enter shows a job.">
-      <ol id="jobs">{rows.map((job) => <Row key={job.id} job={job} />)}</ol>
-      <p id="jobs-note" class="empty" role="status">{error ?? note}</p>
-    </Scroller>
-  );
-}
-
-function Row({ job }: { job: ListedJob }) {
-  const { id, time, topic, state, failures, reason = "", preview } = job;
-  const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
-    .join(": ");
-  return (
-    <li>
-      <Button class="job" tabindex={-1} aria-current={id === view.value.job} onClick={() => replaceView({ job: id })}>
-        <b class="state" data-status={state}>{state}</b>
-        <TruncatedName class="topic code" name={topic} />
-        <span class="time code">{formatEventTime(time)}</span>
-        {preview && <span class="payload code cut">{toSingleLine(preview.replace(/\s+/g, " "))}</span>}
-        <span class="note cut">{failureSummary}</span>
-      </Button>
-    </li>
-  );
+  return { workers, jobs: jobs.slice(0, limit), hasMore: jobs.length > limit };
 }

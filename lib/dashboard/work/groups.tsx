@@ -4,24 +4,23 @@
  *
  * @module
  */
-import { useEffect } from "preact/hooks";
 import { formatGroupLimits } from "../../core/work/format.ts";
 import type { GroupStatus } from "../../core/work/work.ts";
-import { navigate, replaceView, view } from "../events/view.ts";
+import { hasCode } from "../../platform/runtime/errors.ts";
+import { navigate, view } from "../events/view.ts";
 import { formatAge, formatCount, formatRate } from "../format.ts";
 import { usePoll } from "../poll.ts";
 import { CompletionRates } from "../rates.ts";
-import { connection, notice } from "../state.ts";
+import { connection, trouble } from "../state.ts";
+import { LoadNote } from "../status.tsx";
+import { actionCount } from "../widgets/action.tsx";
 import { NameCell, Panel } from "../widgets/controls.tsx";
-import { Scroller, useStableOrder } from "../widgets/scroller.tsx";
-import { actionCount } from "./actions.ts";
-import { GroupDialog } from "./group_dialog.tsx";
+import { Scroller, useStableRows } from "../widgets/scroller.tsx";
+import { GroupDialog, MissingGroupDialog } from "./group_dialog.tsx";
 
 /** Time between two requests for the groups, in milliseconds: once there are some, and while there are none. */
 const POLL_INTERVAL_MS = 2000;
 const IDLE_POLL_INTERVAL_MS = 5000;
-
-const NO_GROUP = { group: undefined, state: undefined, job: undefined };
 
 const rates = new CompletionRates();
 
@@ -29,7 +28,9 @@ const rates = new CompletionRates();
 type GroupWithRate = GroupStatus & { readonly doneRate: number | undefined };
 
 async function listGroups(): Promise<GroupWithRate[]> {
-  const groups = await connection.groups.list();
+  const groups = await connection.groups.list().catch((error) =>
+    hasCode(error, "unsupported") ? [] : Promise.reject(error)
+  );
   return groups.map((group) => ({ ...group, doneRate: rates.add(group.name, group.done, performance.now()) }));
 }
 
@@ -39,16 +40,21 @@ export function Groups() {
   const { value: groups, error } = usePoll(
     listGroups,
     ({ length }) => length ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
-    [actionCount.value, openName],
+    { refreshOn: [actionCount.value, openName] },
   );
   const openGroup = groups?.find(({ name }) => name === openName);
-  useEffect(() => {
-    if (openName === undefined || openGroup !== undefined || (groups ?? error) === undefined) return;
-    notice.value = `Cannot show the group ${openName}: ${error ?? "it does not exist, or your token may not see it"}.`;
-    if (error === undefined) replaceView(NO_GROUP);
-  }, [groups, error]);
-  const rows = useStableOrder("groups", groups ?? [], "name");
-  if (rows.length === 0) return null;
+  return (
+    <>
+      <GroupTable groups={groups ?? []} error={error} />
+      {openGroup && <GroupDialog key={openName} group={openGroup} />}
+      {openName && !openGroup && <MissingGroupDialog name={openName} isLoading={!groups} error={error} />}
+    </>
+  );
+}
+
+function GroupTable({ groups, error }: { groups: readonly GroupWithRate[]; error: string | undefined }) {
+  const rows = useStableRows("groups", groups, "name");
+  if (rows.length === 0 && (error === undefined || trouble.value !== undefined)) return null;
   return (
     <Panel
       id="groups"
@@ -70,18 +76,18 @@ export function Groups() {
               <th class="number" title="Age of the oldest job that is waiting, running or retrying">Oldest</th>
             </tr>
           </thead>
-          <tbody id="groups">{rows.map((group) => <Row key={group.name} group={group} />)}</tbody>
+          <tbody id="groups">{rows.map(({ row, isGone }) => <Row key={row.name} group={row} isGone={isGone} />)}</tbody>
         </table>
+        <LoadNote id="groups-note" error={error} />
       </Scroller>
-      {openGroup && <GroupDialog key={openName} group={openGroup} onClose={() => navigate(NO_GROUP)} />}
     </Panel>
   );
 }
 
-function Row({ group }: { group: GroupWithRate }) {
+function Row({ group, isGone }: { group: GroupWithRate; isGone: boolean }) {
   const { name, workers, jobs, oldest, paused, doneRate } = group;
   return (
-    <tr onClick={() => navigate({ group: name })}>
+    <tr class={isGone ? "gone" : undefined} onClick={() => navigate({ group: name })}>
       <NameCell name={name} aria-haspopup="dialog" />
       <td class={paused ? "cut warn" : "cut note"}>{formatGroupLimits(group)}</td>
       <td class="number minor worker-count">{workers === 0 ? <b class="warn">0</b> : formatCount(workers)}</td>

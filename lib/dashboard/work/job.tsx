@@ -13,14 +13,15 @@ import { formatLink } from "../events/view.ts";
 import { formatCount, formatEventTime } from "../format.ts";
 import { type PollResult, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
-import { Button } from "../widgets/controls.tsx";
-import { actionCount, type OperatorAction } from "./actions.ts";
+import { LoadNote } from "../status.tsx";
+import { type Action, ActionButton, actionCount } from "../widgets/action.tsx";
+import type { OperatorAction } from "./actions.ts";
 
 /** Time between two requests for a job, in milliseconds: until it has ended, and from then on. */
 const ACTIVE_POLL_INTERVAL_MS = 500;
 const ENDED_POLL_INTERVAL_MS = 5000;
 
-/** The buttons, and the states in which each is shown. */
+/** The buttons, and the states in which each applies. */
 const BUTTONS: readonly (readonly [OperatorAction, string, readonly JobState[]])[] = [
   ["cancel", "Cancel job", ["waiting", "running", "retrying"]],
   ["restart", "Restart", ["running"]],
@@ -41,24 +42,25 @@ const MISSING = "This job was not found: it was dropped, it ended too long ago, 
  */
 export function useJob(group: string, id: string | undefined, listedState?: JobState): PollResult<JobDetails> {
   const { value, error } = usePoll(
-    async () => ({ id, job: id === undefined ? undefined : await connection.groups.job(group, id) }),
+    async () => ({ job: id === undefined ? undefined : await connection.groups.job(group, id) }),
     ({ job }) => job === undefined ? Infinity : hasEnded(job.state) ? ENDED_POLL_INTERVAL_MS : ACTIVE_POLL_INTERVAL_MS,
-    [id, listedState, actionCount.value],
+    { subject: [id], refreshOn: [listedState, actionCount.value] },
   );
-  if (id === undefined || value?.id !== id) return { error };
-  return value.job === undefined ? { error: MISSING } : { value: value.job, error };
+  return value !== undefined && value.job === undefined ? { error: MISSING } : { value: value?.job, error };
 }
 
 interface JobProps {
   readonly group: string;
   /** The result of {@linkcode useJob}. */
   readonly result: PollResult<JobDetails>;
-  onChange(action: OperatorAction, ids: readonly string[]): void;
+  readonly action: Action;
+  /** Changes the job, and returns the report. */
+  change(change: OperatorAction, id: string): Promise<string>;
 }
 
 /** A job in full, or the reason why it cannot be shown. */
-export function Job({ group, result: { value: job, error }, onChange }: JobProps) {
-  if (job === undefined) return <p class="note">{error}</p>;
+export function Job({ group, result: { value: job, error }, action, change }: JobProps) {
+  if (job === undefined) return <LoadNote id="job-note" isLoading error={error} />;
   const { id, topic, time, state, due, reason, attempts } = job;
   const emptyMessage = lacksAttempts(job) ? "The attempts of this job are not stored." : "No attempts.";
   // An attempt shows the first line of its reason, and the rest is usually the end of its output.
@@ -70,9 +72,16 @@ export function Job({ group, result: { value: job, error }, onChange }: JobProps
         <h3>{topic}</h3>
         <span class="tools">
           <CopyButton label="Copy link" text={formatLink({ group, job: id })} />
-          {BUTTONS.map(([action, label, states]) =>
-            states.includes(state) && <Button key={action} onClick={() => onChange(action, [id])}>{label}</Button>
-          )}
+          {BUTTONS.map(([name, label, states]) => (
+            <ActionButton
+              key={name}
+              action={action}
+              task={() => change(name, id)}
+              isDisabled={!states.includes(state)}
+            >
+              {label}
+            </ActionButton>
+          ))}
         </span>
       </div>
       <p class="note">Published {formatEventTime(time)}{due && ` · next attempt ${formatEventTime(due)}`}</p>
@@ -82,7 +91,7 @@ export function Job({ group, result: { value: job, error }, onChange }: JobProps
       <ol id="attempts">
         {attempts.toReversed().map((attempt) => <AttemptItem key={attempt.number} attempt={attempt} />)}
       </ol>
-      <p class="note part">{error ?? (attempts.length === 0 && emptyMessage)}</p>
+      <LoadNote id="job-note" error={error}>{attempts.length === 0 && emptyMessage}</LoadNote>
     </>
   );
 }

@@ -6,6 +6,7 @@
 import type { JobStatus, WorkerStatus } from "../../core/work/work.ts";
 import { formatAge, formatCount, formatFullTime, formatRelativeTime } from "../format.ts";
 import { currentTime } from "../state.ts";
+import { LoadNote } from "../status.tsx";
 import { TruncatedName } from "../widgets/controls.tsx";
 import { Scroller } from "../widgets/scroller.tsx";
 
@@ -30,7 +31,9 @@ export function mergeRunningJobs(workers: readonly WorkerStatus[], jobs: readonl
 }
 
 /** The table of workers, which are `undefined` until the hub has responded. */
-export function Workers({ workers }: { workers: readonly WorkerStatus[] | undefined }) {
+export function Workers(
+  { workers, error }: { workers: readonly WorkerStatus[] | undefined; error: string | undefined },
+) {
   return (
     <Scroller id="workers" label="Workers">
       <table>
@@ -47,7 +50,9 @@ export function Workers({ workers }: { workers: readonly WorkerStatus[] | undefi
           {workers?.slice(0, MAX_ROWS).map((worker, index) => <Row key={index} worker={worker} />)}
         </tbody>
       </table>
-      <p id="workers-note" class="empty">{workers && formatNote(workers.length)}</p>
+      <LoadNote id="workers-note" isLoading={workers === undefined} error={error}>
+        {workers && formatNote(workers.length)}
+      </LoadNote>
     </Scroller>
   );
 }

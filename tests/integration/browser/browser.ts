@@ -34,6 +34,13 @@ export async function connected(page: Page): Promise<void> {
   await page.locator('#connection[data-state="connected"]').waitFor();
 }
 
+/** Logs in, and waits until the page has loaded again and is connected. */
+export async function logIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel("Token", { exact: true }).fill(token);
+  await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
+  await connected(page);
+}
+
 /** Chromium's errors for a request to a hub that is killed. Which one it reports depends on how far the request was. */
 const CONNECTION_ERROR = "net::ERR_(CONNECTION|SOCKET_NOT_CONNECTED|EMPTY_RESPONSE)";
 

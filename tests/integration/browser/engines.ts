@@ -25,23 +25,25 @@ export const CHROMIUM: Engine = {
   restoresPages: true,
 };
 
-/** The engines of the common browsers. WebKitGTK stands in for Safari. */
-export const ENGINES: readonly Engine[] = [
-  CHROMIUM,
-  {
-    name: "Firefox",
-    server: ["geckodriver", "--websocket-port=0"],
-    capabilities: { browserName: "firefox", "moz:firefoxOptions": { args: ["--headless"] } },
-    restoresPages: false,
-  },
-  {
-    name: "WebKit",
-    // It has no headless mode. Under C.UTF-8, its `navigator.language` is "C", which `Intl` refuses.
-    server: ["env", "LC_ALL=C", "xvfb-run", "--auto-servernum", "WebKitWebDriver"],
-    capabilities: { browserName: "MiniBrowser" },
-    restoresPages: true,
-  },
-];
+/** The engine of Firefox. */
+export const FIREFOX: Engine = {
+  name: "Firefox",
+  server: ["geckodriver", "--websocket-port=0"],
+  capabilities: { browserName: "firefox", "moz:firefoxOptions": { args: ["--headless"] } },
+  restoresPages: false,
+};
+
+/** WebKitGTK, which stands in for Safari. */
+export const WEBKIT: Engine = {
+  name: "WebKit",
+  // It has no headless mode. Under C.UTF-8, its `navigator.language` is "C", which `Intl` refuses.
+  server: ["env", "LC_ALL=C", "xvfb-run", "--auto-servernum", "WebKitWebDriver"],
+  capabilities: { browserName: "MiniBrowser" },
+  restoresPages: true,
+};
+
+/** The engines of the common browsers. */
+export const ENGINES: readonly Engine[] = [CHROMIUM, FIREFOX, WEBKIT];
 
 /** Runs a command until it exits or the input closes, also because the test was killed. Then stops its process group. */
 const SUPERVISOR = '{ "$@"; kill 0; } & read; kill 0';

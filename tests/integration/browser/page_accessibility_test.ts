@@ -5,7 +5,7 @@ import axe from "axe-core";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
+import { logIn, startBrowser, startHub, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";
 
 const RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"];
@@ -69,9 +69,7 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   });
 
   await t.step("live events with open payloads, work groups and clients", async () => {
-    await page.getByLabel("Token", { exact: true }).fill("s3cret");
-    await page.getByLabel("Token", { exact: true }).press("Enter");
-    await connected(page);
+    await logIn(page, "s3cret");
     await page.locator("#topics button").first().click();
     await page.locator("#chosen").click();
     await page.locator("#groups button").waitFor();
@@ -89,6 +87,10 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
     await page.locator("#job-states").getByText("Dead").click();
     await says(page, "#attempts .result", /no disk$/);
     await check(page, "the jobs of a group");
+    await page.getByRole("button", { name: "Drop all" }).click();
+    await says(page, "#confirm", "Drop 1 dead job");
+    await check(page, "a question");
+    await page.getByRole("button", { name: "Go back" }).click();
     await page.keyboard.press("Escape");
   });
 

@@ -7,7 +7,7 @@ import { PacketClient } from "../../servers/mqtt/packet_client.ts";
 import { startServers } from "../../support/all_servers.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, Tabs } from "./browser.ts";
+import { logIn, startBrowser, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";
 
 Deno.test({ name: "the clients on the dashboard" }, async (t) => {
@@ -23,9 +23,7 @@ Deno.test({ name: "the clients on the dashboard" }, async (t) => {
   const open = async (token: string) => {
     const tabs = await Tabs.of(browser, url);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill(token);
-    await page.getByLabel("Token", { exact: true }).press("Enter");
-    await connected(page);
+    await logIn(page, token);
     return { page, [Symbol.asyncDispose]: () => tabs[Symbol.asyncDispose]() };
   };
 
@@ -68,6 +66,20 @@ Deno.test({ name: "the clients on the dashboard" }, async (t) => {
     await row.locator("td:last-child").filter({ hasText: /\d s/ }).waitFor();
     assert.deepEqual((await row.locator("td").allTextContents()).slice(0, 3), ["mqtt", "camera/#", "2.0 KiB"]);
     await says(page, "#bus-size", "2.3 KiB");
+  });
+
+  await t.step("a phone shows the list when its button is pressed, and cuts none of its columns", async () => {
+    await using tab = await open("s3cret");
+    const { page } = tab;
+    await page.setViewportSize({ width: 360, height: 640 });
+    await page.locator("#clients-button").click();
+    await page.waitForFunction(() => {
+      const { top = 0, bottom = Infinity } = document.querySelector("#clients tr")?.getBoundingClientRect() ?? {};
+      return top >= 0 && bottom <= innerHeight;
+    });
+    const listCut = (cells: Element[]) =>
+      cells.filter((cell) => cell.scrollWidth > cell.clientWidth).map((cell) => cell.textContent);
+    assert.deepEqual(await page.locator("#clients-scroller, #clients-scroller thead th").evaluateAll(listCut), []);
   });
 
   await t.step("a user who may read only some topics sees neither the clients nor the size of the bus", async () => {

@@ -7,8 +7,9 @@ import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
+import { logIn, startBrowser, startHub, Tabs } from "./browser.ts";
 import { rowsAre, says } from "./page_parts.ts";
+import { openStore, stores } from "./stores.ts";
 
 /** Waits until the table of groups has these rows. The rate and the age change by themselves. */
 function groupsAre(page: Page, rows: string[]): Promise<void> {
@@ -22,7 +23,7 @@ function click(page: Page, name: string): Promise<void> {
 /** Lists the jobs in a state, and waits until the list has these rows, without their times. */
 async function jobsAre(page: Page, state: string, rows: string[]): Promise<void> {
   await page.locator("#job-states").getByText(state).click();
-  await rowsAre(page, "#jobs li", ".state, .topic, .note", rows);
+  await rowsAre(page, "#jobs li:not(.gone)", ".state, .topic, .note", rows);
 }
 
 Deno.test({ name: "the groups on the dashboard" }, async (t) => {
@@ -31,9 +32,9 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
   stack.defer(() => browser.close());
 
   await t.step("a user retries and drops dead jobs", async () => {
-    using directory = temporaryDirectory();
-    await using bus = new DirectoryBus(directory.path);
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", directory.path);
+    await using store = await openStore("directory");
+    const { bus } = store;
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -58,8 +59,9 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await click(page, "Drop");
     await jobsAre(page, "Dead", dead("c"));
     await click(page, "Drop all");
+    await click(page, "Drop 1 dead job");
     await says(page, "#jobs-note", "No dead jobs.");
-    assert.deepEqual((await bus.groups.jobs("resize")).map(({ topic, state }) => `${topic} ${state}`), [
+    assert.deepEqual((await bus.groups!.jobs("resize")).map(({ topic, state }) => `${topic} ${state}`), [
       "image.b waiting",
       "image.d waiting",
     ]);
@@ -70,10 +72,27 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await jobs.return();
     // The page may ask for a job that was dropped, or for the group before it learns that the group is deleted.
     for (const status of [404, 409]) tabs.expectStatus(status);
-    await bus.groups.delete("resize");
+    await bus.groups!.delete("resize");
     await page.locator("#groups-panel").waitFor({ state: "hidden" });
-    assert(await page.locator("#group").isHidden());
+    await says(page, "#missing-group-note", "This group does not exist, or your token may not see it.");
   });
+
+  await t.step("the list of jobs says that it has only the newest, and offers more", async () => {
+    await using store = await openStore("sqlite");
+    await using jobs = store.bus.work("resize", "image.*");
+    await jobs.ready;
+    await Promise.all(Array.from({ length: 200 }, () => store.bus.publish("image.a", "x")));
+    await using hub = await serveHub(store.bus, { port: 0 });
+    await using tabs = await Tabs.of(browser, `${hub.url}/#group=resize&state=waiting`);
+    const page = await tabs.openConnected();
+    await says(page, "#jobs-note", "Showing the newest 100 jobs. Show more");
+    await click(page, "Show more");
+    await says(page, "#jobs-note", "");
+    assert.equal(await page.locator("#jobs li").count(), 200);
+  });
+
+  // NATS stores no attempts, and restarts no job.
+  if (stores.override !== undefined) return;
 
   await t.step("a user watches a running job, cancels it, and pauses its group", async () => {
     using directory = temporaryDirectory();
@@ -148,8 +167,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await (await fetch(`${hub.url}/work/resize?worker=curl&lease=1h`, { method: "POST", headers })).text();
     await using tabs = await Tabs.of(browser, hub.url);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill("l1mited");
-    await page.keyboard.press("Enter");
+    await logIn(page, "l1mited");
     await says(page, "#groups .worker-count", "3");
     await page.locator("#groups button").click();
     await says(
@@ -196,18 +214,13 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url, 360);
     const page = await tabs.open();
-    const enter = async (token: string) => {
-      await page.getByLabel("Token", { exact: true }).fill(token);
-      await page.getByLabel("Token", { exact: true }).press("Enter");
-      await connected(page);
-    };
-    await enter("l1mited");
+    await logIn(page, "l1mited");
     await groupsAre(page, ["resize 0 0 0 0"]);
     const overflow = () => document.documentElement.scrollWidth - document.documentElement.clientWidth;
     assert.equal(await page.evaluate(overflow), 0);
     await page.context().clearCookies();
     await page.reload();
-    await enter("s3cret");
+    await logIn(page, "s3cret");
     await groupsAre(page, ["other 0 0 0 0", "resize 0 0 0 0"]);
   });
 });

@@ -4,12 +4,13 @@ import assert from "node:assert/strict";
 import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
 import { startBrowser, startHub, Tabs } from "./browser.ts";
 import { publish, says, tailIs } from "./page_parts.ts";
+import { openStore } from "./stores.ts";
 
 Deno.test({ name: "the keys of the dashboard" }, async (t) => {
   const browser = await startBrowser();
   await using stack = new AsyncDisposableStack();
   stack.defer(() => browser.close());
-  const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+  const { hub, url } = await startHub("--listen", "127.0.0.1:0", stack.use(await openStore("memory")).address);
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, url));
   const page = await tabs.openConnected();

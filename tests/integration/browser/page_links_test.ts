@@ -2,11 +2,10 @@
 /** The URLs of jobs, groups and events on the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, Tabs } from "./browser.ts";
+import { logIn, startBrowser, Tabs } from "./browser.ts";
 import { rowsAre, says, tailIs } from "./page_parts.ts";
+import { openStore } from "./stores.ts";
 
 const readHash = (page: Page) => Object.fromEntries(new URLSearchParams(new URL(page.url()).hash.slice(1)));
 
@@ -20,7 +19,7 @@ async function copyLink(page: Page): Promise<string> {
 Deno.test("the links of the dashboard", async (t) => {
   await using stack = new AsyncDisposableStack();
   const browser = stack.use(await startBrowser());
-  const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`));
+  const { bus } = stack.use(await openStore("sqlite"));
   const jobs = stack.use(bus.work("resize", "image.*", { retries: 0 }));
   await jobs.ready;
   const [dead, done] = [await bus.publish("image.a", "one"), await bus.publish("image.b", "two")];
@@ -34,9 +33,7 @@ Deno.test("the links of the dashboard", async (t) => {
     const tabs = stack.use(await Tabs.of(browser, link));
     tabs.expectStatus(404);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill(token);
-    await page.keyboard.press("Enter");
-    await connected(page);
+    await logIn(page, token);
     return page;
   };
   const formatLink = (view: Record<string, string>) => `${origin}/#${new URLSearchParams(view)}`;
@@ -74,7 +71,7 @@ Deno.test("the links of the dashboard", async (t) => {
     const cases = [
       [formatLink({ group: "resize", job: "gone" }), "s3cret", "#job", /^This job was not found/],
       [deadJobLink, "l1mited", "#job", /your token may not read its topic/],
-      [deadJobLink, "0ther", "#notice-text", /^Cannot show the group resize: it does not exist, or/],
+      [deadJobLink, "0ther", "#missing-group-note", /^This group does not exist, or/],
     ] as const;
     for (const [link, token, selector, text] of cases) {
       await using page = await open(link, token);
@@ -82,10 +79,12 @@ Deno.test("the links of the dashboard", async (t) => {
     }
   });
 
-  await t.step("the link of an event lists it, and a dialog leaves that list as it is", async () => {
+  await t.step("the link of an event opens it, and a dialog leaves that list as it is", async () => {
     await using page = await open(origin);
     await page.locator("#tail .event", { hasText: "image.a" }).click();
     await page.goto(await copyLink(page));
+    await says(page, "#linked-event pre", "one");
+    await page.keyboard.press("Escape");
     await tailIs(page, ["image.a one"], "#past");
     await page.locator("#past .event").click();
     await page.locator("#groups button").click();
@@ -100,8 +99,9 @@ Deno.test("the links of the dashboard", async (t) => {
     await using page = await open(formatLink({ scheduled: id }));
     await says(page, "#scheduled-event dl", /^schedule0 3 29 2 \*/);
     await page.getByRole("button", { name: "Cancel all future runs" }).click();
+    await page.getByRole("button", { name: "Cancel 1 schedule" }).click();
     await page.locator("#scheduled-event").waitFor({ state: "detached" });
     await page.goBack();
-    await says(page, "#scheduled-event .line", /^This event has been published or cancelled/);
+    await says(page, "#scheduled-event-note", /^This event has been published or cancelled/);
   });
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { startBrowser, startHub, Tabs } from "./browser.ts";
+import { logIn, startBrowser, startHub, Tabs } from "./browser.ts";
 import { rowsAre, says, tailIs } from "./page_parts.ts";
 
 Deno.test("the dashboard of a large bus", async (t) => {
@@ -18,21 +18,20 @@ Deno.test("the dashboard of a large bus", async (t) => {
   stack.use(hub);
   const browser = stack.use(await startBrowser());
   const sent: string[] = [];
-  const logIn = async (token: string) => {
+  const open = async (token: string) => {
     const page = await stack.use(await Tabs.of(browser, url)).open();
     page.on("websocket", (socket) => socket.on("framesent", ({ payload }) => sent.push(String(payload))));
-    await page.getByLabel("Token", { exact: true }).fill(token);
-    await page.getByLabel("Token", { exact: true }).press("Enter");
+    await logIn(page, token);
     return page;
   };
-  const page = await logIn("all-t0ken");
+  const page = await open("all-t0ken");
   const search = (text: string) => page.locator("#search").fill(text);
   const topicsAre = (...names: string[]) => rowsAre(page, "#topics tr", "th", names);
 
   await t.step("loads only the recently active topics", async () => {
-    await says(page, "#chart-note", /Only the last/);
+    await says(page, "#chart-note", /^At least 3,000 events .* left out$/);
     assert.deepEqual(sent.filter((frame) => frame.includes("latest")), []);
-    await says(page, "#topics-note", /^1 recently active/);
+    await says(page, "#topics-note", "at least 1");
   });
 
   await t.step("finds a quiet topic by a filter", async () => {
@@ -49,14 +48,14 @@ Deno.test("the dashboard of a large bus", async (t) => {
 
   await t.step("finds the oldest topic when a word narrows a broad filter", async () => {
     await search("order:*");
-    await says(page, "#topics-note", /narrow the search/);
+    await says(page, "#topics-note", /^21,000 of all topics; the last [\d,]+ are listed, so narrow the search$/);
     await search("order:* :0-a");
     await topicsAre("order:0-a");
   });
 
   await t.step("finishes a search for text that is not a valid topic", async () => {
     await search("a..b c.");
-    await says(page, "#topics-note", /^0 found/);
+    await says(page, "#topics-note", "at least 0");
   });
 
   await t.step("returns to the recent topics after a search", async () => {
@@ -64,7 +63,16 @@ Deno.test("the dashboard of a large bus", async (t) => {
     await topicsAre("home.meter");
   });
 
+  await t.step("counts all topics if the user asks", async () => {
+    await page.getByRole("button", { name: "Search all topics" }).click();
+    await says(page, "#topics-note", /^21,002; the last/);
+    await search("door");
+    await says(page, "#topics-note", /^at least/);
+    await page.getByRole("button", { name: "Search all topics" }).click();
+    await says(page, "#topics-note", "1 of all topics");
+  });
+
   await t.step("shows all topics to a user who may read few, however many events they have", async () => {
-    await says(await logIn("home-t0ken"), "#topics-note", "2");
+    await says(await open("home-t0ken"), "#topics-note", "2");
   });
 });

@@ -2,7 +2,7 @@
 import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, Tabs } from "./browser.ts";
+import { logIn, startBrowser, Tabs } from "./browser.ts";
 import { tailIs } from "./page_parts.ts";
 
 for (const [path, otherPath] of [["/api/bus", "/api/bus/"], ["/api/bus/", "/api/bus"]]) {
@@ -19,9 +19,7 @@ for (const [path, otherPath] of [["/api/bus", "/api/bus/"], ["/api/bus/", "/api/
     await using tabs = await Tabs.of(browser, `http://127.0.0.1:${server.addr.port}${otherPath}`);
     tabs.expectStatus(401);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill("s3cret");
-    await page.keyboard.press("Enter");
-    await connected(page);
+    await logIn(page, "s3cret");
     await bus.publish("color", "red");
     await tailIs(page, ["color red"]);
     await page.getByRole("button", { name: /1 client/ }).click();

@@ -2,11 +2,10 @@
 /** The dashboard of a bus that stores events: the state of each topic, the results of a search, and earlier events. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
 import { until } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { startBrowser, startHub, Tabs } from "./browser.ts";
+import { logIn, startBrowser, startHub, Tabs } from "./browser.ts";
 import { publish, says, tailIs } from "./page_parts.ts";
+import { openStore } from "./stores.ts";
 
 /** Returns the topics and their last payloads, in the order of the table. */
 async function state(page: Page): Promise<string[]> {
@@ -24,8 +23,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
   const browser = await startBrowser();
   await using stack = new AsyncDisposableStack();
   stack.defer(() => browser.close());
-  const { path } = stack.use(temporaryDirectory());
-  const bus = stack.use(new DirectoryBus(`${path}/bus`));
+  const { path, address, bus } = stack.use(await openStore("directory"));
   /** When each event was published. */
   const times: string[] = [];
   const record = async (topic: string, payload: string) => times.push((await bus.publish(topic, payload)).time);
@@ -33,7 +31,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
   await record("sensor.kitchen", '{"celsius":21.0}');
   await record("door", "open");
   for (let i = 0; i < 450; i++) await record(`item.${i}`, `number ${i}`);
-  const { hub, url } = await startHub("--listen", "127.0.0.1:0", `${path}/bus`);
+  const { hub, url } = await startHub("--listen", "127.0.0.1:0", address);
   stack.use(hub);
   const open = async (hash = "") => {
     const tabs = await Tabs.of(browser, `${url}/${hash}`);
@@ -66,10 +64,10 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
     await search.fill('"celsius": 20');
     await tailIs(page, ['sensor.kitchen { "celsius": 20 }']);
     await search.fill("item.*");
-    await says(page, "#search-count", "450 topics and 100 events match");
+    await says(page, "#search-count", "450 topics and 450 events match");
     await says(page, "#topics-note", "450 of 452");
     await search.fill("nothing has this");
-    await says(page, "#topics-empty", "No topic matches.");
+    await says(page, "#topics-empty", "No topic matches by its name or its last event.");
   });
 
   await t.step("a click on a topic shows its last events", async () => {
@@ -155,12 +153,11 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
 
   await t.step("a user who may read some topics sees their state and their past", async () => {
     await Deno.writeTextFile(`${path}/tokens`, "l1mited bob sub=sensor.> sub=door\n");
-    const limited = await startHub("--listen", "127.0.0.1:0", "--tokens", `${path}/tokens`, `${path}/bus`);
+    const limited = await startHub("--listen", "127.0.0.1:0", "--tokens", `${path}/tokens`, address);
     await using _ = limited.hub;
     await using tabs = await Tabs.of(browser, `${limited.url}/#since=${times[0]}`);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill("l1mited");
-    await page.getByLabel("Token", { exact: true }).press("Enter");
+    await logIn(page, "l1mited");
     await says(page, "#topics-note", "2");
     const past = ['sensor.kitchen { "celsius": 20 }', 'sensor.kitchen { "celsius": 21.0 }', "door open"];
     await tailIs(page, [...past, "door shut", "door open"], "#past");
@@ -174,21 +171,18 @@ Deno.test({ name: "the dashboard searches all of the past" }, async () => {
   const browser = await startBrowser();
   await using stack = new AsyncDisposableStack();
   stack.defer(() => browser.close());
-  const { path } = stack.use(temporaryDirectory());
-  const bus = stack.use(new DirectoryBus(path));
+  const { address, bus } = stack.use(await openStore("sqlite"));
   await bus.publish("door", "a needle");
-  // The live view searches the last 5,000 events.
-  for (let i = 0; i < 5000; i++) await bus.publish("door", "open");
-  const { hub, url } = await startHub("--listen", "127.0.0.1:0", path);
+  // The first request of a page has 2,000 events.
+  await Promise.all(Array.from({ length: 5000 }, () => bus.publish("door", "open")));
+  const { hub, url } = await startHub("--listen", "127.0.0.1:0", address);
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, url));
   const page = await tabs.openConnected();
-  const searchPast = page.getByRole("button", { name: "Search all stored events" });
-  assert(await searchPast.isHidden());
   await page.getByLabel("Search", { exact: true }).fill("needle");
-  await says(page, "#search-count", /^0 topics and 0 events match; payloads searched back to/);
+  await says(page, "#search-count", "1 topic and 1 event match");
 
-  await searchPast.click();
+  await page.getByLabel("Time", { exact: true }).selectOption("up to a time");
   await tailIs(page, ["door a needle"], "#past");
   await says(page, "#past-state", /^1 event, from .* There is no earlier one\.$/);
   assert.match(new URL(page.url()).hash, /^#search=needle&until=/);
@@ -205,7 +199,7 @@ Deno.test({ name: "the dashboard searches all of the past" }, async () => {
   await tailIs(page, ["door a needle"], "#past");
 
   await page.goBack();
-  await searchPast.waitFor();
+  await tailIs(page, ["door a needle"]);
 });
 
 Deno.test({ name: "the dashboard says that a bus keeps no events" }, async () => {

@@ -3,27 +3,28 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../lib/backends/mod.ts";
-import { startBrowser, Tabs } from "./browser.ts";
+import { logIn, startBrowser, Tabs } from "./browser.ts";
 import { rowsAre, says } from "./page_parts.ts";
+import { openStore } from "./stores.ts";
 
-const FAR_FUTURE = { due: "2999-06-15T12:00Z" };
+const FAR_FUTURE = { due: "2099-06-15T12:00Z" };
 const LEAP_DAYS = { cron: "0 3 29 2 *", timeZone: "Asia/Tokyo" };
 
 /** Waits until the table has these rows, without their times. */
 function scheduledAre(page: Page, rows: string[]): Promise<void> {
-  return rowsAre(page, "#scheduled tr", "th, td:not(.number)", rows);
+  return rowsAre(page, "#scheduled tr:not(.gone)", "th, td:not(.number)", rows);
 }
 
 function click(page: Page, name: string): Promise<void> {
-  return page.locator("#scheduled-panel").getByRole("button", { name, exact: true }).click();
+  return page.locator(".hub").getByRole("button", { name, exact: true }).click();
 }
 
 Deno.test("the scheduled events on the dashboard", async (t) => {
   await using browser = await startBrowser();
 
   await t.step("a user inspects and cancels a recurring and a delayed event", async () => {
-    await using bus = new MemoryBus();
+    await using store = await openStore("memory");
+    const { bus } = store;
     await bus.publish("image", Uint8Array.of(255, 0), FAR_FUTURE);
     const { time } = await bus.publish("report", "<b>sales</b>", { ...LEAP_DAYS, headers: { team: "shop" } });
     await using hub = await serveHub(bus, { port: 0 });
@@ -39,15 +40,18 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     await says(page, "#scheduled-event pre", "<b>sales</b>");
     await says(page, "#scheduled-event dl", /\(Asia\/Tokyo\)next runFeb 2[89].*teamshop$/);
     await click(page, "Cancel all future runs");
+    await click(page, "Cancel 1 schedule");
     await scheduledAre(page, ["image binary, 2 bytes once"]);
     await click(page, "image");
     await click(page, "Cancel event");
+    await click(page, "Cancel 1 delayed event");
     await page.locator("#scheduled-panel").waitFor({ state: "hidden" });
-    assert.deepEqual(await bus.later.list(), []);
+    assert.deepEqual(await bus.later!.list(), []);
   });
 
   await t.step("a user pages through thousands of events, and finds one", async () => {
-    await using bus = new MemoryBus();
+    await using store = await openStore("memory");
+    const { bus } = store;
     for (let i = 0; i < 5000; i++) await bus.publish(`mail.${i}`, "x", FAR_FUTURE);
     await bus.publish("report", "€".repeat(1000), LEAP_DAYS);
     await using hub = await serveHub(bus, { port: 0 });
@@ -66,7 +70,8 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
   });
 
   await t.step("a restricted token sees and cancels only its own events", async () => {
-    await using bus = new MemoryBus();
+    await using store = await openStore("memory");
+    const { bus } = store;
     await bus.publish("own", "x", { ...FAR_FUTURE, headers: { "published-by": "bob" } });
     for (const topic of ["seen", "secret"]) await bus.publish(topic, "x", FAR_FUTURE);
     await using hub = await serveHub(bus, {
@@ -75,8 +80,7 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     });
     await using tabs = await Tabs.of(browser, hub.url, 360);
     const page = await tabs.open();
-    await page.getByLabel("Token", { exact: true }).fill("l1mited");
-    await page.keyboard.press("Enter");
+    await logIn(page, "l1mited");
     await scheduledAre(page, ["own x once"]);
     await says(page, "#scheduled-kinds", /Delayed 1Recurring 0$/);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360);

@@ -5,7 +5,7 @@ import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, Tabs } from "./browser.ts";
+import { logIn, startBrowser, Tabs } from "./browser.ts";
 import { rowsAre, says } from "./page_parts.ts";
 
 const SENSORS = ["north", "south"].map((side) => `warehouse.rotterdam.ground-floor.cold-room.${side}.temperature`);
@@ -46,9 +46,7 @@ Deno.test("the dashboard of a shop", async (t) => {
   const hub = stack.use(await serveHub(bus, { port: 0, tokens }));
   const open = async (token: string, width: number) => {
     const page = await stack.use(await Tabs.of(browser, hub.url, width)).open();
-    await page.getByLabel("Token", { exact: true }).fill(token);
-    await page.keyboard.press("Enter");
-    await connected(page);
+    await logIn(page, token);
     return page;
   };
   const [desktop, phone] = [await open("s3cret", 1280), await open("s3cret", 360)];

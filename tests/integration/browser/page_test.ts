@@ -9,8 +9,9 @@ import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
+import { connected, logIn, startBrowser, startHub, Tabs } from "./browser.ts";
 import { publish, says, tailIs } from "./page_parts.ts";
+import { openStore } from "./stores.ts";
 
 async function overflow(page: Page): Promise<number> {
   return await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
@@ -22,7 +23,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   stack.defer(() => browser.close());
 
   await t.step("an event published in one tab appears in another", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const [one, other] = [await tabs.openConnected(), await tabs.openConnected()];
@@ -43,8 +45,56 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(other, "#chart-note", /^2 events since /);
   });
 
+  await t.step("a double click or a double tap is one action, but quick clicks turn pages", async () => {
+    await using store = await openStore("sqlite");
+    for (let i = 0; i < 80; i++) await store.bus.publish("mail", "x", { due: "2099-06-15T12:00Z" });
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
+    await using _ = hub;
+    await using page = await browser.newPage({ hasTouch: true });
+    await page.goto(url);
+    await connected(page);
+    await page.locator("#publish-topic").fill("color");
+    await page.locator("#publish-button").dblclick({ delay: 100 });
+    await says(page, "#publish-outcome", /^Published/);
+    await page.locator("#pause").dblclick({ delay: 100 });
+    await says(page, "#pause", "Resume");
+    await page.getByRole("button", { name: "Next page" }).dblclick({ delay: 100 });
+    await says(page, "#scheduled-range", "51–75 of 80");
+
+    // As in Safari, each tap is a first click.
+    await page.locator("#pause").evaluate((button) => {
+      const createPress = () => new PointerEvent("pointerdown", { bubbles: true, pointerType: "touch" });
+      for (const press of [createPress(), createPress()]) {
+        button.dispatchEvent(press);
+        button.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 1 }));
+      }
+    });
+    assert.equal(await page.locator("#pause").textContent(), "Pause");
+    assert.equal((await Array.fromAsync(store.bus.subscribe(">", { from: "start", until: "now" }))).length, 1);
+  });
+
+  await t.step("a logout or a login in one tab clears the others", async () => {
+    await using store = await openStore("sqlite");
+    await store.bus.publish("salary", "9000");
+    const tokens = `${store.path}/tokens`;
+    await Deno.writeTextFile(tokens, "s3cret ana all\n");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", tokens, "--anonymous", store.address);
+    await using _ = hub;
+    await using tabs = await Tabs.of(browser, url);
+    const [one, other] = [await tabs.openConnected(), await tabs.openConnected()];
+    await says(other, "#user", "anonymous");
+    await one.getByRole("button", { name: "Log in" }).click();
+    await logIn(one, "s3cret");
+    await says(other, "#user", "ana");
+    await other.getByLabel("Payload", { exact: true }).fill("a draft");
+    await one.getByRole("button", { name: "Log out" }).click();
+    await says(other, "#user", "anonymous");
+    assert.equal(await other.getByLabel("Payload", { exact: true }).inputValue(), "");
+  });
+
   await t.step("the form publishes text to the byte and shows errors", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -75,7 +125,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   });
 
   await t.step("a search applies to earlier and new events, and an invalid filter shows why", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -110,7 +161,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   });
 
   await t.step("a paused tail queues up to 1,000 events", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -118,7 +170,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await tailIs(page, ["n 0"]);
     await page.getByRole("button", { name: "Pause" }).click();
     for (let n = 1; n <= 3; n++) await publish(url, "n", String(n));
-    await says(page, "#tail-state", "Paused; 3 new events. The newest 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 3 new events.");
     await tailIs(page, ["n 0"]);
     await page.getByRole("button", { name: "Resume" }).click();
     await tailIs(page, ["n 3", "n 2", "n 1", "n 0"]);
@@ -126,13 +178,14 @@ Deno.test({ name: "the dashboard" }, async (t) => {
 
     await page.getByRole("button", { name: "Pause" }).click();
     for (let n = 4; n < 1009; n++) await publish(url, "n", String(n));
-    await says(page, "#tail-state", "Paused; 1,000 new events. Older ones dropped: 5.");
+    await says(page, "#tail-state", "Paused; 1,005 new events. The newest 1,000 are kept.");
     await page.getByRole("button", { name: "Resume" }).click();
     await tailIs(page, Array.from({ length: 1000 }, (_, i) => `n ${1008 - i}`));
   });
 
   await t.step("scrolling pauses the tail, and resuming returns to its start", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -144,14 +197,15 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await scroller.evaluate((element) => element.scrollTop = element.scrollHeight);
     await page.locator(".event", { hasText: /^\S+ n 0$/ }).waitFor();
     await publish(url, "n", "200");
-    await says(page, "#tail-state", "Paused; 1 new event. The newest 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 1 new event.");
     await page.getByRole("button", { name: "Resume" }).click();
     await page.locator(".event", { hasText: /^\S+ n 200$/ }).waitFor();
     assert.equal(await scroller.evaluate(({ scrollTop }) => scrollTop), 0);
   });
 
   await t.step("opening an event pauses the tail", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -164,13 +218,14 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     assert.deepEqual(await page.locator(".tree .key").allTextContents(), ["a", "b"]);
     assert.deepEqual(await page.locator(".tree .value").allTextContents(), ["1.0"]);
     await publish(url, "later", "x");
-    await says(page, "#tail-state", "Paused; 1 new event. The newest 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 1 new event.");
     await row.click();
     await page.locator(".detail").waitFor({ state: "detached" });
   });
 
   await t.step("an event that the user opens in a flood stays open", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -181,7 +236,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     }, 10);
     try {
       await page.locator(".event").first().click();
-      await says(page, "#tail-state", /^Paused; 1,000 new events/);
+      await says(page, "#tail-state", /^Paused; [\d,]+ new events\. The newest 1,000 are kept/);
       assert.equal(await page.locator(".detail .tree").textContent(), "a: 1");
     } finally {
       clearInterval(flood);
@@ -190,7 +245,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   });
 
   await t.step("JSON is a tree whose branches open, a hundred members at a time", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -209,7 +265,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   });
 
   await t.step("the page shows every payload and topic as text", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();
@@ -334,7 +391,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(page, "#token-reason", "This hub requires authentication. Enter your token.");
     const enter = async (token: string) => {
       await page.getByLabel("Token", { exact: true }).fill(token);
-      await page.getByLabel("Token", { exact: true }).press("Enter");
+      await page.keyboard.press("Enter");
     };
     await enter("two words");
     await says(page, "#token-reason", /^cannot send the token for ws:\S+: it must have one or more letters/);
@@ -343,8 +400,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(page, "#token-reason", /^the token is too long/);
     await enter("wrong");
     await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
-    await enter("s3cret");
-    await connected(page);
+    await logIn(page, "s3cret");
     assert(await page.locator("#token-form").isHidden());
     await page.locator("#publish-topic").fill("color.wall");
     await page.locator("#publish-button").click();
@@ -358,8 +414,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     hub.signal("SIGHUP");
     await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await says(page, "#connection-state", "Token needed");
-    await enter("l1mited");
-    await connected(page);
+    await logIn(page, "l1mited");
     await page.locator("#publish-topic").fill("color.floor");
     await page.locator("#publish-button").click();
     await tailIs(page, ["color.floor "]);
@@ -368,38 +423,9 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(page, "#publish-outcome", 'the hub: bob may not publish "shape"');
   });
 
-  await t.step("after a login with a new token, the page shows each event once", async () => {
-    using directory = temporaryDirectory();
-    const tokens = `${directory.path}/tokens`;
-    await Deno.writeTextFile(tokens, "s3cret ana all\n");
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", tokens, `${directory.path}/bus`);
-    await using _ = hub;
-    await using tabs = await Tabs.of(browser, url);
-    const page = await tabs.open();
-    const enter = async (token: string) => {
-      await page.getByLabel("Token", { exact: true }).fill(token);
-      await page.getByLabel("Token", { exact: true }).press("Enter");
-      await connected(page);
-    };
-    const send = async (payload: string) => {
-      await page.locator("#publish-topic").fill("n");
-      await page.locator("#publish-payload").fill(payload);
-      await page.locator("#publish-button").click();
-    };
-    await enter("s3cret");
-    await send("1");
-    await tailIs(page, ["n 1"]);
-    await Deno.writeTextFile(tokens, "0ther ana all\n");
-    hub.signal("SIGHUP");
-    await says(page, "#connection-state", "Token needed");
-    await enter("0ther");
-    await send("2");
-    await tailIs(page, ["n 2", "n 1"]);
-    await says(page, "#total", "2");
-  });
-
   await t.step("the page fits on a phone", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url, 360);
     const page = await tabs.openConnected();
@@ -427,7 +453,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   });
 
   await t.step("every control can be used by keyboard alone", async () => {
-    const { hub, url } = await startHub("--listen", "127.0.0.1:0", "mem:");
+    await using store = await openStore("memory");
+    const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.openConnected();

@@ -100,7 +100,7 @@ Deno.test("the tables of the dashboard", async (t) => {
       await bus.publish("n", "x".repeat(1_000_000), { time: formatEpochMs(NOW - ago * 250) });
     }
     await using page = await open(bus, NOW);
-    await says(page, "#chart-note", /Only the last 16 stored events/);
+    await says(page, "#chart-note", /^At least 16 events/);
     await says(page, "#topics .rate", "4.0");
     const [uncounted, bars] = await readSparkline(page);
     assert.equal(uncounted, formatSparklinePath(Array(56).fill(1), 1));

@@ -58,6 +58,23 @@ Deno.test("pages follow each other in both directions without missing an event",
   assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
 });
 
+Deno.test("earlier pages miss no event of many topics that have the same time", async () => {
+  await using hub = await hubWith(0);
+  for (let i = 0; i < 2500; i++) {
+    await hub.bus.publish(`row.${String(i).padStart(4, "0")}`, `n${i}.`, {
+      time: `2020-01-0${i < 100 ? 1 : 2}T00:00Z`,
+    });
+  }
+  for (const texts of [[], ["00."]]) {
+    const matches = ({ line }: { line: string }) => texts.every((text) => line.includes(text));
+    const history = new History(hub.read, { filters: [">"], texts, matches }, { since: undefined, until: undefined });
+    const ids = [];
+    for (let page; !page?.isEnd;) ids.push(...(page = await turn(history, "earlier")).events.map(({ id }) => id));
+    const expected = texts.length === 0 ? 2500 : 24;
+    assert.deepEqual([ids.length, new Set(ids).size], [expected, expected]);
+  }
+});
+
 Deno.test("the pages of a period end at both of its times", async () => {
   await using hub = await hubWith(0);
   const at = (second: number) => formatEpochMs(Date.UTC(2020, 0, 1, 0, 0, second));

@@ -1,0 +1,100 @@
+/// <reference lib="dom" />
+/**
+ * Logging in and out. Each loads the page again, in all tabs, so that none holds the events of the earlier user.
+ *
+ * @module
+ */
+import { signal } from "@preact/signals";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { parseHubAddress } from "../backends/hub/address.ts";
+import { resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { errorMessage } from "../platform/runtime/errors.ts";
+import { checkStatus, HUB_ADDRESS } from "./connection.ts";
+import { connection, isRefused } from "./state.ts";
+import { Action, ActionButton, Outcome, useAction } from "./widgets/action.tsx";
+import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
+
+const INVALID_TOKEN = "Authentication failed: the token is invalid, expired or revoked.";
+
+/** The name that a hub with tokens has for a client without one. */
+const ANONYMOUS = "anonymous";
+
+/** Whether an anonymous user has asked for the form. */
+const wantsLogin = signal(false);
+
+const logout = new Action();
+
+/** The tabs that share the cookie. */
+const otherTabs = new BroadcastChannel(resolveHubPath(HUB_ADDRESS, "login").href);
+otherTabs.onmessage = () => location.reload();
+
+/** Reloads all tabs. The promise stays pending, so that the user cannot act twice meanwhile. */
+function reloadTabs(): Promise<never> {
+  otherTabs.postMessage(null);
+  location.reload();
+  return new Promise(() => {});
+}
+
+/** Has the hub put a token into a cookie, which the browser keeps until it is closed. */
+async function logIn(token: string): Promise<never> {
+  const response = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
+  if (response.status === 401) throw new BusError("forbidden", INVALID_TOKEN);
+  checkStatus(response);
+  return await reloadTabs();
+}
+
+async function logOut(): Promise<never> {
+  try {
+    checkStatus(await sendHubRequest(HUB_ADDRESS, "DELETE", "login", undefined));
+  } catch (error) {
+    throw new BusError("failed", `Cannot log out: ${errorMessage(error)}. You are still logged in; try again.`);
+  }
+  // The URL may hold a search or a topic.
+  history.replaceState(null, "", location.pathname);
+  return await reloadTabs();
+}
+
+/** The name of the user, and a button to log in or out. A hub without tokens has no users. */
+export function User() {
+  const name = connection.access.value?.name;
+  if (name === undefined || isRefused.value) return null;
+  return (
+    <span class="user">
+      <span id="user" class="cut" title={`Logged in as ${name}`}>{name}</span>
+      {name === ANONYMOUS
+        ? <Button aria-expanded={wantsLogin.value} onClick={() => wantsLogin.value = !wantsLogin.value}>Log in</Button>
+        : <ActionButton id="log-out" action={logout} task={logOut}>Log out</ActionButton>}
+    </span>
+  );
+}
+
+/** The form for a token if the user needs or wants it, and else the error of a logout. */
+export function Login() {
+  if (isRefused.value || wantsLogin.value) return <TokenForm />;
+  return logout.outcome.value && <Outcome id="logout-outcome" class="banner" action={logout} />;
+}
+
+function TokenForm() {
+  const action = useAction();
+  const inputRef = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => inputRef.current?.focus(), []);
+  const submit = async (event: Event) => {
+    event.preventDefault();
+    const input = inputRef.current;
+    const token = input?.value ?? "";
+    await action.run(() => logIn(token.trim()));
+    // The next key would replace what the user has typed meanwhile.
+    if (input?.value === token) input.select();
+  };
+  const wasLoggedIn = (connection.access.value?.name ?? ANONYMOUS) !== ANONYMOUS;
+  const reason = wasLoggedIn ? INVALID_TOKEN : "This hub requires authentication. Enter your token.";
+  return (
+    <form id="token-form" class="banner" onSubmit={submit}>
+      <label for="token">Token</label>
+      <input id="token" ref={inputRef} type="password" aria-describedby="token-reason" {...NO_AUTOCORRECT} />
+      <button type="submit">Log in</button>
+      <Outcome id="token-reason" action={action}>{isRefused.value && <span class="bad">{reason}</span>}</Outcome>
+    </form>
+  );
+}

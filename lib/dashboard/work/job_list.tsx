@@ -1,0 +1,64 @@
+/**
+ * The list of a group's jobs. A click on a row selects its job.
+ *
+ * @module
+ */
+import type { ListedJob } from "../../core/work/work.ts";
+import { toSingleLine } from "../events/payload.ts";
+import { replaceView, view } from "../events/view.ts";
+import { formatEventTime, pluralize } from "../format.ts";
+import { limitToToken, LoadNote } from "../status.tsx";
+import { Button, TruncatedName } from "../widgets/controls.tsx";
+import { Scroller, useStableRows } from "../widgets/scroller.tsx";
+
+interface JobListProps {
+  /** The jobs, the newest first; `undefined` until the hub has responded. */
+  readonly jobs: readonly ListedJob[] | undefined;
+  readonly isSearch: boolean;
+  readonly error: string | undefined;
+  /** Lists older jobs, too; `undefined` if there are none. */
+  readonly onMore: (() => void) | undefined;
+  /** Ends the search. */
+  onStop(): void;
+}
+
+/** The list. */
+export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps) {
+  const rows = useStableRows("jobs", jobs ?? [], "id");
+  const emptyNote = limitToToken(isSearch ? "No job matches" : `No ${view.value.state ?? "recent"} jobs`);
+  return (
+    <Scroller id="jobs" label="Jobs, newest first. Use the arrow keys to move; Enter shows a job.">
+      <ol id="jobs">{rows.map(({ row, isGone }) => <Row key={row.id} job={row} isGone={isGone} />)}</ol>
+      <LoadNote id="jobs-note" isLoading={jobs === undefined && !isSearch} error={error}>
+        {jobs?.length === 0 && emptyNote}
+        {jobs === undefined && (
+          <>
+            Searching… <Button onClick={onStop}>Stop</Button>
+          </>
+        )}
+        {jobs !== undefined && onMore && (
+          <>
+            Showing the newest {pluralize(jobs.length, "job")}. <Button onClick={onMore}>Show more</Button>
+          </>
+        )}
+      </LoadNote>
+    </Scroller>
+  );
+}
+
+function Row({ job, isGone }: { job: ListedJob; isGone: boolean }) {
+  const { id, time, topic, state, failures, reason = "", preview = "" } = job;
+  const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
+    .join(": ");
+  return (
+    <li class={isGone ? "gone" : undefined}>
+      <Button class="job" tabindex={-1} aria-current={id === view.value.job} onClick={() => replaceView({ job: id })}>
+        <b class="state" data-status={state}>{state}</b>
+        <TruncatedName class="topic code" name={topic} />
+        <span class="time code">{formatEventTime(time)}</span>
+        <span class="payload code cut">{toSingleLine(preview.replace(/\s+/g, " "))}</span>
+        <span class="note cut">{failureSummary}</span>
+      </Button>
+    </li>
+  );
+}

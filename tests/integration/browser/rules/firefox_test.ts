@@ -1,0 +1,5 @@
+/** The rules of the dashboard in Firefox, on SQLite. */
+import { FIREFOX } from "../engines.ts";
+import { testRules } from "./mod.ts";
+
+testRules(FIREFOX, "sqlite");

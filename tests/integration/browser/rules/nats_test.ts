@@ -1,0 +1,5 @@
+/** The rules of the dashboard in Chromium, on NATS. */
+import { CHROMIUM } from "../engines.ts";
+import { testRules } from "./mod.ts";
+
+testRules(CHROMIUM, "nats");

@@ -1,0 +1,5 @@
+/** The rules of the dashboard in WebKit, on SQLite. */
+import { WEBKIT } from "../engines.ts";
+import { testRules } from "./mod.ts";
+
+testRules(WEBKIT, "sqlite");
