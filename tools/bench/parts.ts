@@ -5,6 +5,7 @@
 import { benchAged } from "./aged.ts";
 import { benchApplication } from "./application/mod.ts";
 import { benchDashboard } from "./dashboard.ts";
+import { benchDashboardReads } from "./dashboard_reads.ts";
 import { benchDirectory } from "./directory.ts";
 import { benchDurable } from "./durable.ts";
 import { benchFairness } from "./fairness/mod.ts";
@@ -45,6 +46,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   fairness: benchFairness,
   restart: benchRestart,
   dashboard: benchDashboard,
+  charts: benchDashboardReads,
   nats: benchNats,
   cluster: benchNatsCluster,
   redis: benchRedis,
