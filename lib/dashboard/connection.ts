@@ -54,7 +54,7 @@ export type ConnectionState =
   | { readonly is: "refused" };
 
 /** The permissions of the user, and the state of the hub. */
-export interface AccessInfo {
+interface AccessInfo {
   /** Name of the user; `undefined` on a hub without tokens. */
   readonly name?: string;
   /** Filters that match every event that the user may read. */
@@ -65,6 +65,8 @@ export interface AccessInfo {
   readonly storage?: StorageUsage;
   /** Why the hub cannot use its bus; `undefined` if it can. */
   readonly outage?: string;
+  /** The hub's clock: ISO 8601, UTC. */
+  readonly time: string;
 }
 
 /** Callbacks for missed events. */
@@ -114,7 +116,9 @@ export class Connection {
       },
       onDisconnect: ({ code, reason }, retryMs) => {
         const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
-        if (retryMs !== undefined) this.#setState({ is: "waiting", until: Date.now() + retryMs, outage });
+        // A browser reports a missing token as a failed connection, until the client has asked for the reason.
+        if (!this.hasSubscribed.peek() && !outage) this.#setState({ is: "connecting" });
+        else if (retryMs !== undefined) this.#setState({ is: "waiting", until: Date.now() + retryMs, outage });
       },
       onEnd: ({ code, message }) => {
         if (code !== "forbidden") return this.#setState({ is: "waiting", until: 0, outage: message });
@@ -136,6 +140,9 @@ export class Connection {
   mayRead(filter: string): boolean {
     return this.readableFilters.some((allowed) => filterCovers(allowed, filter));
   }
+
+  /** Returns a time that the hub's clock has passed. The browser's clock may be ahead of it. */
+  readonly getHubTime = (): string => this.access.peek()?.time ?? new Date().toISOString();
 
   /** Connects without waiting for the next attempt. */
   connectNow(): void {

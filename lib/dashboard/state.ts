@@ -11,7 +11,7 @@ import { parseEpochMs } from "../platform/time/clock.ts";
 import { Activity } from "./activity.ts";
 import { Connection } from "./connection.ts";
 import type { PageEvent } from "./events/ring.ts";
-import { Scan, type Span } from "./events/scan.ts";
+import { Scan, type Span, type Tally } from "./events/scan.ts";
 import { formatEventTime, formatLocalTime } from "./format.ts";
 import { throttleRender } from "./throttle_render.ts";
 
@@ -23,19 +23,19 @@ export const notice = signal("");
 /** The time, set once a second. */
 export const currentTime = signal(new Date());
 /** The periods in which the page has missed live events. */
-export const missedSpans: Span[] = [];
+export const missedSpans = signal<readonly Span[]>([]);
 /** When the connection was lost last, in milliseconds. */
 let disconnectedAt = Date.now();
 
 /** The connection to the hub. */
 export const connection: Connection = new Connection({
   onResumeFailure() {
-    missedSpans.push([disconnectedAt, Date.now()]);
+    missedSpans.value = [...missedSpans.value, [disconnectedAt, Date.now()]];
     const lost = formatLocalTime(disconnectedAt);
     notice.value = `Events may have been missed: the connection was lost at ${lost}, and the hub cannot replay them.`;
   },
   onGap(until) {
-    missedSpans.push([disconnectedAt, parseEpochMs(until)]);
+    missedSpans.value = [...missedSpans.value, [disconnectedAt, parseEpochMs(until)]];
     const last = formatEventTime(until);
     notice.value = `Some events up to ${last} are missing: they were removed before this page received them.`;
   },
@@ -53,11 +53,8 @@ export const canReadHistory = computed(() => connection.storesEvents.value && co
 export const trouble = computed(() => {
   const state = connection.state.value;
   if (state.is === "refused") return undefined;
-  if (state.is !== "waiting") {
-    return connection.accessFailure.value ?? connection.access.value?.outage ?? connection.readFailure.value;
-  }
-  // A browser reports a missing token as a failed connection, until the page has asked for the reason.
-  return state.outage || (connection.hasSubscribed.value ? "the connection to the hub is lost" : undefined);
+  if (state.is === "waiting") return state.outage || "the connection to the hub is lost";
+  return connection.accessFailure.value ?? connection.access.value?.outage ?? connection.readFailure.value;
 });
 
 effect(() => isConnected.value ? () => void (disconnectedAt = Date.now()) : undefined);
@@ -70,6 +67,7 @@ export const storedListeners = new Set<(event: PageEvent) => void>();
 /** The counts of all events, for the chart, the sparklines and the rates. */
 export const activityScan = new Scan({
   read: connection.read,
+  getHubTime: connection.getHubTime,
   selection: { filters: [">"], texts: [], matches: () => true },
   createTally: () => new Activity(),
   onStored: (event) => storedListeners.forEach((receive) => receive(event)),
@@ -77,10 +75,15 @@ export const activityScan = new Scan({
 });
 connection.eventListeners.add((event, isLive) => isExpired(event) || activityScan.addReceived(event, isLive));
 
+/** Returns the periods of missed live events that a scan has not read from the bus since. */
+export function listMissedSpans({ startedAt }: Scan<Tally>): Span[] {
+  return missedSpans.peek().filter(([, until]) => until > startedAt || !connection.storesEvents.peek());
+}
+
 /** Returns the periods whose events {@linkcode activityScan} has not all counted. */
 export function listUncountedSpans(): Span[] {
   const offline: Span | undefined = isConnected.peek() ? undefined : [disconnectedAt, Infinity];
-  return [activityScan.uncounted, offline, ...missedSpans].filter((span) => span !== undefined);
+  return [activityScan.uncounted, offline, ...listMissedSpans(activityScan)].filter((span) => span !== undefined);
 }
 
 /** Functions that run at the start of every second. */

@@ -37,8 +37,8 @@ export const topicsClock = signal(new Date());
 export const hasLoaded = signal(false);
 /** Whether {@linkcode topics} began with all topics of the bus, and still has them. */
 const hasAllTopics = signal(false);
-/** Whether the user has asked to apply the present search to all topics of the bus. */
-export const wantsAllTopics = signal(false);
+/** How often the user has asked to apply the present search to all topics of the bus. */
+export const fullSearchCount = signal(0);
 
 const drawTopics = throttleRender(() => topicsClock.value = new Date());
 
@@ -129,15 +129,16 @@ effect(() => {
 
 effect(() => {
   searchText.value;
-  wantsAllTopics.value = false;
+  fullSearchCount.value = 0;
 });
 
 effect(() => {
   const isNeeded = hasLoaded.value && !hasAllTopics.value && searchText.value !== "";
-  if (!isNeeded && !wantsAllTopics.value) return;
+  const wantsAll = fullSearchCount.value > 0;
+  if (!isNeeded && !wantsAll) return;
   const started = topicSearch.value = new TopicSearch(search.value);
   // To search all topics takes the hub too long to do it at each key.
-  started.run(wantsAllTopics.value || search.value.filters.length > 0 ? undefined : searchText.value);
+  started.run(wantsAll || search.value.filters.length > 0 ? undefined : searchText.value);
   return () => {
     started.stop();
     topicSearch.value = undefined;

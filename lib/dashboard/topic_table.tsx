@@ -14,13 +14,13 @@ import { computeTopicRates, formatSparklinePath, SPARKLINE_HEIGHT, SPARKLINE_SEC
 import { activityScan, canReadHistory, connection, listUncountedSpans } from "./state.ts";
 import { limitToToken, LoadNote } from "./status.tsx";
 import {
+  fullSearchCount,
   hasLoaded,
   matchingTopics,
   topicCount,
   topics,
   topicsClock,
   topicSearch,
-  wantsAllTopics,
 } from "./topic_state.ts";
 import { createTopicOrder, selectTopTopics, type SortColumn, type Topic } from "./topics.ts";
 import { Button, NameCell, Panel } from "./widgets/controls.tsx";
@@ -144,18 +144,13 @@ function TopicCount() {
   if (!connection.hasSubscribed.value || (isExact && topics.size === 0)) return null;
   const total = !isExact || searchText.value === "" ? "" : ` of ${atHub ? "all topics" : formatCount(topics.size)}`;
   const limit = listedCount < count ? `; the last ${formatCount(listedCount)} are listed, so narrow the search` : "";
-  const findAll = () => {
-    // After a stop, the search has to begin again.
-    wantsAllTopics.value = false;
-    wantsAllTopics.value = true;
-  };
   return (
     <>
       <span id="topics-note" class="note tools">{isExact ? "" : "at least "}{formatCount(count)}{total}{limit}</span>
       {!isExact && canReadHistory.value && hasLoaded.value && (
         <Button
           id="find-topics"
-          onClick={() => atHub?.isRunning.value ? atHub.stop() : findAll()}
+          onClick={() => atHub?.isRunning.value ? atHub.stop() : fullSearchCount.value++}
         >
           {atHub?.isRunning.value ? "Stop" : "Search all topics"}
         </Button>

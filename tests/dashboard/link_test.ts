@@ -29,3 +29,10 @@ Deno.test("a link can be written by hand", () => {
 Deno.test("a link with a wrong time shows the latest events", () => {
   for (const hash of ["", "#", "#since=", "#since=yesterday", "#%"]) assert.equal(parseViewHash(hash).since, undefined);
 });
+
+Deno.test("a link whose topic is a filter or is invalid searches for it", () => {
+  for (const text of ["order.>", "a..b"]) {
+    const { topic, search } = parseViewHash(formatViewHash({ topic: text }));
+    assert.deepEqual([topic, search], [undefined, text]);
+  }
+});

@@ -27,6 +27,7 @@ async function serveEvents(getTime = at) {
       read: (...request) => readStored(address, ...request),
       selection: { filters: [">"], texts: ["needle"], matches: ({ line }) => line.includes("needle") },
       createTally: () => new Matches(false),
+      getHubTime: () => formatEpochMs(Date.now()),
       onStored() {},
       onStateChange() {},
       ...options,
@@ -35,14 +36,21 @@ async function serveEvents(getTime = at) {
   return { address, events, createScan, [Symbol.asyncDispose]: () => resources.disposeAsync() };
 }
 
-const ORDERS = { "in order": at, "newest first": (index: number) => at(300 - index), "with one date": () => at(0) };
+const ORDERS = {
+  "in order": at,
+  "newest first": (index: number) => at(300 - index),
+  "with one date": () => at(0),
+  "before an import of older ones": (index: number) => at(index === 0 ? 1000 : index),
+};
 
 for (const [name, getTime] of Object.entries(ORDERS)) {
   Deno.test(`a scan of events that were published ${name} is exact only if it has read them all`, async () => {
     await using hub = await serveEvents(getTime);
     const scan = hub.createScan();
     await scan.readLast(299);
-    assert.deepEqual([scan.tally.count, scan.uncounted === undefined], [99, false]);
+    const [, countedSince] = scan.uncounted ?? assert.fail("the count is exact");
+    const counted = hub.events.filter(({ line, time }) => line === "needle" && Date.parse(time) >= countedSince);
+    assert.equal(scan.tally.count, counted.length);
     await scan.readAll();
     assert.deepEqual([scan.tally.count, scan.tally.topicCount, scan.uncounted], [100, 100, undefined]);
     const whole = hub.createScan();
@@ -80,8 +88,21 @@ Deno.test("a scan that is stopped keeps the higher of its counts, and names the 
   await scan.readLast(60);
   stopAt = at(30);
   await scan.readAll();
-  assert.deepEqual([scan.tally.count, scan.uncounted], [20, [-Infinity, Date.parse(at(240))]]);
+  assert.deepEqual([scan.tally.count, scan.uncounted], [20, [-Infinity, Date.parse(at(239)) + 1]]);
   stopAt = at(150);
   await scan.readAll();
   assert.deepEqual([scan.tally.count, scan.uncounted?.[0], scan.isRunning], [51, Date.parse(at(150)), false]);
+});
+
+Deno.test("an expired event leaves the count, the topics and the plot", () => {
+  const matches = new Matches(true);
+  const deadlines = { 1: undefined, 2: 1e15, 900: 0 };
+  for (const [value, deadline] of Object.entries(deadlines)) {
+    const line = `{"type":"t","id":"","payload":${value}}`;
+    matches.add({ topic: `t${value}`, time: at(Number(value)), line, deadline });
+  }
+  assert(matches.dropExpired());
+  const { count, topicCount, values } = matches;
+  assert.deepEqual([count, topicCount, values?.numberCount, values?.max, values?.last?.value], [2, 2, 2, 2, 2]);
+  assert.deepEqual(values?.listPoints().map(({ value }) => value), [1, 2]);
 });

@@ -2,14 +2,13 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { ValueSeries } from "../../lib/dashboard/events/values.ts";
-import { formatEpochMs } from "../../lib/platform/time/clock.ts";
 
 Deno.test("a plot has the minimum and the maximum of each of 2,000 pixels, in whichever order the values come", () => {
   const reading = fc.record({ timeMs: fc.nat(1e9), value: fc.integer() });
   fc.assert(
     fc.property(fc.array(reading, { minLength: 1, maxLength: 3000, size: "max" }), (readings) => {
       const series = new ValueSeries();
-      for (const { timeMs, value } of readings) series.add(formatEpochMs(timeMs), value);
+      for (const reading of readings) series.add(reading);
       const [points, times] = [series.listPoints(), readings.map(({ timeMs }) => timeMs)];
       const pixelMs = (Math.max(...times) - Math.min(...times)) / 2000;
       for (const { timeMs, value } of readings) {
@@ -25,7 +24,7 @@ Deno.test("a plot has the minimum and the maximum of each of 2,000 pixels, in wh
 Deno.test("a plot of 100,000 values has a bounded number of points, and its spikes", () => {
   const series = new ValueSeries();
   const spikes: Record<number, number> = { 777: 999, 778: -999 };
-  for (let i = 0; i < 100_000; i++) series.add(formatEpochMs(i * 1000), spikes[i] ?? i % 5);
+  for (let i = 0; i < 100_000; i++) series.add({ timeMs: i * 1000, value: spikes[i] ?? i % 5 });
   const points = series.listPoints();
   assert(points.length <= 8200, `${points.length} points`);
   assert.deepEqual(points.filter(({ value }) => Math.abs(value!) > 5), [
@@ -37,8 +36,8 @@ Deno.test("a plot of 100,000 values has a bounded number of points, and its spik
 
 Deno.test("a payload that is not a number breaks the line, but hides no number of its pixel", () => {
   const series = new ValueSeries();
-  for (const [ms, value] of [[0, 1], [1000, undefined], [2000, undefined], [2000, 7]]) {
-    series.add(formatEpochMs(ms!), value);
+  for (const [ms, value] of [[0, 1], [1000, null], [2000, null], [2000, 7]] as const) {
+    series.add({ timeMs: ms, value });
   }
   assert.deepEqual(series.listPoints().map(({ value }) => value), [1, null, 7]);
 });

@@ -4,7 +4,6 @@
  * @module
  */
 import { isExpired } from "../../core/event/headers.ts";
-import { addNanosecond } from "../format.ts";
 import { usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
 import { LoadNote } from "../status.tsx";
@@ -37,12 +36,9 @@ function EventDialog({ id }: { id: string }) {
 }
 
 /** A bus cannot look up an id, so the link has the event's topic and time, too. */
-async function findEvent(id: string, topic = ">", time: string | undefined, signal: AbortSignal) {
-  const period = time === undefined
-    ? { from: "start" as const }
-    : { from: { since: time }, before: addNanosecond(time) };
+async function findEvent(id: string, topic = ">", since: string | undefined, signal: AbortSignal) {
   let event: PageEvent | undefined;
-  await connection.read({ filters: [topic], ...period }, (candidate) => {
+  await connection.read({ filters: [topic], from: since === undefined ? "start" : { since } }, (candidate) => {
     if (candidate.id === id) event = candidate;
     return event === undefined;
   }, signal);

@@ -91,11 +91,14 @@ function TailList() {
 function TailNote({ last }: { last: PageEvent | undefined }) {
   const { scan, isExact } = matches.value ?? {};
   const hasMore = (scan?.tally.count ?? 0) > tail.events.value.length + tail.newCount.value;
+  const noMatch = `No event ${selectedTopic.value === undefined ? "" : "of this topic "}matches${
+    isExact ? "" : " so far"
+  }`;
   const emptyNote = tail.wasCleared.value
     ? "The list was cleared."
     : tail.newCount.value > 0
     ? ""
-    : formatNoEvents(!isFiltered.value ? "No events yet" : isExact ? "No event matches" : "No event matches so far");
+    : formatNoEvents(isFiltered.value ? noMatch : "No events yet");
   return (
     <LoadNote id="tail-note" isLoading={last === undefined && scan?.isRunning} error={topicRefusal.value}>
       {last === undefined

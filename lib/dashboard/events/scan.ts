@@ -3,7 +3,7 @@
  * user can have it read them all.
  *
  * Each read counts into a new tally, since a bus can only be read forwards. That tally replaces the shown one as soon
- * as it has more events, so a count grows while the hub reads, and a stop loses nothing.
+ * as it has more events, so a count only grows while the hub reads.
  *
  * @module
  */
@@ -11,9 +11,10 @@ import type { StartPosition } from "../../core/bus/position/position.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
+import { addNanosecond } from "../format.ts";
 import type { Selection } from "./history.ts";
 import type { PageEvent } from "./ring.ts";
-import type { ReadStored } from "./stored.ts";
+import type { ReadStored, StoredRequest } from "./stored.ts";
 import type { Period } from "./view_hash.ts";
 
 /** Number of the newest events that are read first. They show how large the events are. */
@@ -39,6 +40,8 @@ export interface ScanOptions<Result extends Tally> {
   readonly selection: Selection;
   /** The period of the events. `@default all times` */
   readonly period?: Period;
+  /** Returns a recent time of the hub's clock: ISO 8601, UTC. */
+  getHubTime(): string;
   createTally(): Result;
   /** Called with each stored event that matches, perhaps several times. */
   onStored(event: PageEvent): void;
@@ -105,6 +108,11 @@ export class Scan<Result extends Tally> {
     return this.#shown.uncounted;
   }
 
+  /** When {@linkcode tally} began to count, in milliseconds. */
+  get startedAt(): number {
+    return this.#shown.startedAt;
+  }
+
   /** Whether stored events are being read. */
   get isRunning(): boolean {
     return this.#controller !== undefined;
@@ -130,18 +138,17 @@ export class Scan<Result extends Tally> {
       const last = Math.min(maxEvents, Math.ceil(MAX_CHARACTERS / await this.#readSample(signal)));
       // A short read does not mark the start: the hub also counts events that it does not send.
       const [oldest, first] = await Promise.all([
-        this.#findFirst(this.#start, signal),
-        this.#findFirst({ last }, signal),
+        this.#findFirst({ from: this.#start }, signal),
+        this.#findFirst({ from: { last } }, signal),
       ]);
-      const hasMore = first !== undefined && first.id !== oldest?.id &&
-        first.time >= (this.#options.period?.since ?? "");
-      await this.#count(hasMore ? { last } : this.#start, signal, hasMore ? parseEpochMs(first.time) : undefined);
+      const since = first?.id === oldest?.id ? undefined : await this.#findWindowStart(last, signal);
+      await this.#count(since, signal);
     });
   }
 
   /** Counts all stored events. It never rejects. */
   readAll(): Promise<void> {
-    return this.#run((signal) => this.#count(this.#start, signal));
+    return this.#run((signal) => this.#count(undefined, signal));
   }
 
   /** Ends the read. Live events are still counted. */
@@ -192,23 +199,36 @@ export class Scan<Result extends Tally> {
     return characters / count || 1;
   }
 
-  async #findFirst(from: StartPosition, signal: AbortSignal): Promise<PageEvent | undefined> {
+  /**
+   * Returns a time after which there are at most `count` events; `undefined` if the period has no more. The last events
+   * to arrive would not do: after an import, they are older than those that they leave out.
+   */
+  async #findWindowStart(count: number, signal: AbortSignal): Promise<string | undefined> {
+    const before = this.#request.before ?? this.#options.getHubTime();
+    const bound = await this.#findFirst({ from: { last: count + 1 }, before }, signal);
+    return bound === undefined || bound.time < (this.#options.period?.since ?? "")
+      ? undefined
+      : addNanosecond(bound.time);
+  }
+
+  async #findFirst(range: Pick<StoredRequest, "from" | "before">, signal: AbortSignal): Promise<PageEvent | undefined> {
     let first: PageEvent | undefined;
-    await this.#options.read({ ...this.#request, from }, (event) => {
+    await this.#options.read({ ...this.#request, ...range }, (event) => {
       first ??= event;
       return false;
     }, signal);
     return first;
   }
 
-  /** @param firstMs the time of the first event, if the bus has earlier ones */
-  async #count(from: StartPosition, signal: AbortSignal, firstMs?: number): Promise<void> {
+  /** @param since the time before which events are left out; `undefined` for none */
+  async #count(since: string | undefined, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
+    const from = since === undefined ? this.#start : { since };
     const { read, selection: { texts }, createTally, onStored, onStateChange } = this.#options;
     const pass = this.#reading = new Pass(createTally(), true);
     const reach = (time: string) => {
       this.reachedMs = parseEpochMs(time);
-      if (firstMs === undefined) pass.uncounted = [this.reachedMs, pass.startedAt];
+      if (since === undefined) pass.uncounted = [this.reachedMs, pass.startedAt];
     };
     const onProgress = (time: string) => {
       reach(time);
@@ -224,7 +244,7 @@ export class Scan<Result extends Tally> {
     }, signal);
     if (!isComplete || signal.aborted) return;
     // The clock of the hub may be ahead, but the pass has counted every event since it began.
-    pass.uncounted = firstMs === undefined ? undefined : [-Infinity, Math.min(firstMs, pass.startedAt)];
+    pass.uncounted = since === undefined ? undefined : [-Infinity, Math.min(parseEpochMs(since) + 1, pass.startedAt)];
     this.#shown = pass;
   }
 }

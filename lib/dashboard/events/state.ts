@@ -8,7 +8,14 @@
 import { computed, effect, signal, untracked } from "@preact/signals";
 import { isExpired } from "../../core/event/headers.ts";
 import { pointedControl } from "../gestures.ts";
-import { canReadHistory, connection, missedSpans, SEARCH_DEBOUNCE_MS, tickListeners } from "../state.ts";
+import {
+  canReadHistory,
+  connection,
+  listMissedSpans,
+  missedSpans,
+  SEARCH_DEBOUNCE_MS,
+  tickListeners,
+} from "../state.ts";
 import { throttleRender } from "../throttle_render.ts";
 import { hasLoaded, matchingTopics, topicSearch } from "../topic_state.ts";
 import { HistoryPager } from "./history_pager.ts";
@@ -53,13 +60,13 @@ let beganWithAllReceived = false;
 export const matches = signal<{ readonly scan: Scan<Matches>; readonly isExact: boolean }>();
 
 function publishMatches(): void {
-  const isExact = connection.storesEvents.peek()
-    ? scan?.uncounted === undefined
-    : beganWithAllReceived && missedSpans.length === 0;
-  matches.value = scan && { scan, isExact: isExact && !scan.tally.hasTooManyTopics };
+  const hasAllStored = connection.storesEvents.peek() ? scan?.uncounted === undefined : beganWithAllReceived;
+  matches.value = scan &&
+    { scan, isExact: hasAllStored && listMissedSpans(scan).length === 0 && !scan.tally.hasTooManyTopics };
 }
 
 const drawMatches = throttleRender(publishMatches, () => RENDER_INTERVAL_MS);
+missedSpans.subscribe(drawMatches);
 
 connection.eventListeners.add((event, isLive) => {
   if (isExpired(event)) return;
@@ -91,6 +98,7 @@ effect(() => {
   const [hasTopic, isHistory] = [selectedTopic.value !== undefined, showsHistory.value];
   const started = scan = new Scan({
     read: connection.read,
+    getHubTime: connection.getHubTime,
     selection: selection.value,
     period: isHistory ? period.value : undefined,
     createTally: () => new Matches(hasTopic),

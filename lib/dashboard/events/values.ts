@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { parseEpochMs } from "../../platform/time/clock.ts";
 
 /** Maximum number of buckets between the first and the last value. There are at least half as many, one per pixel. */
 const MAX_BUCKETS = 4096;
@@ -30,25 +29,27 @@ export class ValueSeries {
   /** The time of the first payload, in milliseconds. */
   firstMs = Infinity;
   last: Point | undefined;
-  #lastTime = "";
   #buckets = new Map<number, Bucket>();
   #widthMs = 1;
 
-  /**
-   * @param time ISO 8601, UTC
-   * @param value `undefined` for a payload that is not a number
-   */
-  add(time: string, value: number | undefined): void {
-    const point = { timeMs: parseEpochMs(time), value: value ?? null };
-    if (Number.isNaN(point.timeMs)) return;
-    if (value === undefined) this.otherCount++;
+  add(point: Point): void {
+    const { timeMs, value } = point;
+    if (value === null) this.otherCount++;
     else this.numberCount++;
     this.min = Math.min(this.min, value ?? Infinity);
     this.max = Math.max(this.max, value ?? -Infinity);
-    this.firstMs = Math.min(this.firstMs, point.timeMs);
-    if (this.last === undefined || time >= this.#lastTime) [this.last, this.#lastTime] = [point, time];
+    this.firstMs = Math.min(this.firstMs, timeMs);
+    if (this.last === undefined || timeMs >= this.last.timeMs) this.last = point;
     while (this.last.timeMs - this.firstMs > MAX_BUCKETS * this.#widthMs) this.#widenBuckets();
     this.#addPoint(point);
+  }
+
+  /** Returns a series with the same values, to which others can be added. */
+  copy(): ValueSeries {
+    const copy = Object.assign(new ValueSeries(), this);
+    copy.#widthMs = this.#widthMs;
+    for (const point of this.listPoints()) copy.#addPoint(point);
+    return copy;
   }
 
   /** Returns the extremes of each bucket, in the order of their times. */

@@ -4,7 +4,9 @@
  *
  * @module
  */
+import { checkFilter, isLiteral } from "../../core/filter/filter.ts";
 import { JOB_STATES, type JobState } from "../../core/work/work.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { parseTime } from "../../platform/time/parse.ts";
 
 /** The period of the listed events: ISO 8601, UTC. For live events, both times are `undefined`. */
@@ -33,12 +35,20 @@ export interface View extends Period {
   readonly scheduled: string | undefined;
 }
 
-/** Parses the hash of a URL, with its `#`. An invalid time or state is ignored. `10m` stands for ten minutes ago. */
+/**
+ * Parses the hash of a URL, with its `#`. An invalid time or state is ignored. `10m` stands for ten minutes ago. A
+ * topic that is a filter, or is invalid, becomes a part of the search.
+ */
 export function parseViewHash(hash: string): View {
   const parameters = new URLSearchParams(hash.slice(1));
+  const [search, topic] = [parameters.get("search") ?? "", parameters.get("topic") ?? ""];
+  const isTopic = tryOrUndefined(() => {
+    checkFilter(topic);
+    return isLiteral(topic);
+  });
   return {
-    search: parameters.get("search") ?? "",
-    topic: parameters.get("topic") || undefined,
+    search: isTopic ? search : `${search} ${topic}`.trim(),
+    topic: isTopic ? topic : undefined,
     since: parseTime(parameters.get("since") ?? ""),
     until: parseTime(parameters.get("until") ?? ""),
     event: parameters.get("event") || undefined,

@@ -26,6 +26,7 @@ const PAGE_SIZE = 25;
 
 const NO_EVENTS: DelayedPage = { delayed: 0, recurring: 0, matching: 0, events: [] };
 
+/** A bus that cannot schedule events has none, and neither has a user who may not. */
 function listPage(query: DelayedPageQuery): Promise<DelayedPage> {
   return connection.later.listPage(query)
     .catch((error) => hasCode(error, "unsupported", "forbidden") ? NO_EVENTS : Promise.reject(error));

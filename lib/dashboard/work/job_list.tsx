@@ -7,6 +7,7 @@ import type { ListedJob } from "../../core/work/work.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { replaceView, view } from "../events/view.ts";
 import { formatEventTime, pluralize } from "../format.ts";
+import { connection } from "../state.ts";
 import { limitToToken, LoadNote } from "../status.tsx";
 import { Button, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller, useStableRows } from "../widgets/scroller.tsx";
@@ -31,6 +32,7 @@ export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps)
       <ol id="jobs">{rows.map(({ row, isGone }) => <Row key={row.id} job={row} isGone={isGone} />)}</ol>
       <LoadNote id="jobs-note" isLoading={jobs === undefined && !isSearch} error={error}>
         {jobs?.length === 0 && emptyNote}
+        {Boolean(jobs?.length) && !connection.mayRead(">") && `${limitToToken("The list has only the jobs")} `}
         {jobs === undefined && (
           <>
             Searching… <Button onClick={onStop}>Stop</Button>

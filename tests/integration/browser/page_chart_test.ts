@@ -112,7 +112,7 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
     await using large = new DirectoryBus(`${path}/large`);
     for (let i = 0; i < 20; i++) await large.publish("n", "x".repeat(1_000_000), { time: formatEpochMs(at(6, 12, i)) });
     const page = await open(`${path}/large`);
-    await says(page, "#chart-note", /^At least 16 events since .*; events before 01-06 12:04:00 are left out$/);
+    await says(page, "#chart-note", /^At least 16 events since .*; events before 01-06 12:03:00 are left out$/);
     await pointAt(page, at(6, 12, 30));
     await says(page, "#chart-value", "At least 16 events 01-06 12:00:00 to 01-06 13:00:00");
   });

@@ -28,7 +28,6 @@ Deno.test({ name: "the keys of the dashboard" }, async (t) => {
     assert(await help.isHidden());
     await keyboard.press("Escape");
     await page.locator("#search").blur();
-    await keyboard.press("p");
     await says(page, "#pause", "Pause");
     await keyboard.press("Control+p");
     await says(page, "#pause", "Pause");

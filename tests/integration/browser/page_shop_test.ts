@@ -117,5 +117,6 @@ Deno.test("the dashboard of a shop", async (t) => {
     const page = await open("l1mited", 360);
     await page.locator("#groups button").click();
     await search("A-10017", [`waiting order.paid ${formatOrder(17)}`], page);
+    await says(page, "#jobs-note", /^The list has only the jobs among the topics that your token may read: order.paid/);
   });
 });

@@ -62,11 +62,12 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(page, "#scheduled-range", "51–75 of 80");
 
     // As in Safari, each tap is a first click.
-    await page.locator("#pause").evaluate((button) => {
+    await page.locator("#pause").evaluate(async (button) => {
       const createPress = () => new PointerEvent("pointerdown", { bubbles: true, pointerType: "touch" });
       for (const press of [createPress(), createPress()]) {
         button.dispatchEvent(press);
         button.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 1 }));
+        await new Promise((resolve) => setTimeout(resolve));
       }
     });
     assert.equal(await page.locator("#pause").textContent(), "Pause");

@@ -101,7 +101,8 @@ Deno.test("the tables of the dashboard", async (t) => {
     }
     await using page = await open(bus, NOW);
     await says(page, "#chart-note", /^At least 16 events/);
-    await says(page, "#topics .rate", "4.0");
+    // They are all events since the one before them, 4.25 seconds ago.
+    await says(page, "#topics .rate", "3.8");
     const [uncounted, bars] = await readSparkline(page);
     assert.equal(uncounted, formatSparklinePath(Array(56).fill(1), 1));
     assert.equal(bars, formatSparklinePath([...Array(56).fill(0), 4, 4, 4, 4]));

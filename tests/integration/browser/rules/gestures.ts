@@ -70,6 +70,7 @@ export const GESTURE_RULES: Rules = {
     await scene.says("#chart-note", /^10 events/);
     const pointed = await scene.hover("#tail .event", "old 5");
     await scene.bus.publish("mail", "x", FAR_FUTURE);
+    await scene.tab.driver.actions().sendKeys(Key.SHIFT).perform();
     await scene.publishAll(3, (index) => ["n", `new ${index}`]);
     await scene.says("#tail-state", "Held under the pointer; 3 new events.");
     await scene.tab.waitFor(`${find("#scheduled tr")} !== undefined`);
