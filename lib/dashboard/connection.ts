@@ -61,6 +61,8 @@ interface AccessInfo {
   readonly subscribe: readonly string[];
   /** Number of connected clients; `undefined` if the user may not see them. */
   readonly clients?: number;
+  /** Whether the user may read too many topics to load them all. Only the first response has it. */
+  readonly hasManyTopics?: boolean;
   /** The size of the bus, if it is on the disk of the hub, and the user may read all topics. */
   readonly storage?: StorageUsage;
   /** Why the hub cannot use its bus; `undefined` if it can. */
@@ -171,7 +173,8 @@ export class Connection {
    */
   async fetchAccess(): Promise<void> {
     try {
-      const [earlier, access] = [this.access.peek(), await this.fetchJson<AccessInfo>("access")];
+      const earlier = this.access.peek();
+      const access = await this.fetchJson<AccessInfo>(this.hasSubscribed.peek() ? "access" : "access?include=topics");
       if (earlier !== undefined && formatLogin(earlier) !== formatLogin(access)) location.reload();
       this.access.value = access;
       this.accessFailure.value = undefined;

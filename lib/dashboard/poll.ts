@@ -12,8 +12,8 @@ import { isConnected, SEARCH_DEBOUNCE_MS } from "./state.ts";
 
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */
 const MIN_POLL_INTERVAL_FACTOR = 20;
-/** Maximum time between two requests, in milliseconds. The last one may have been slow because of the network. */
-const MAX_POLL_INTERVAL_MS = 30_000;
+/** Maximum time between two requests, in milliseconds. The last one may have been slow because the hub had to wait. */
+const MAX_POLL_INTERVAL_MS = 10_000;
 
 /** The state of a repeated request. */
 export interface PollResult<Value> {

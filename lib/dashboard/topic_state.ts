@@ -25,7 +25,7 @@ import { Topics } from "./topics.ts";
 
 /** Maximum number of topics: with their last events, they take 80 MB at most, and usually a tenth of that. */
 const MAX_TOPICS = 20_000;
-/** Number of stored events that a new page counts: on most buses, and on a bus with many topics. */
+/** Number of stored events that a new page counts: if the bus has no more, and otherwise. Each costs the hub 30 µs. */
 const INITIAL_EVENTS = 20_000;
 const LARGE_BUS_EVENTS = 3000;
 
@@ -147,23 +147,24 @@ effect(() => {
 
 /** Fills the chart and the table of topics. On a large bus, the table has only the topics of the chart's events. */
 async function loadStored(): Promise<void> {
-  const { hasManyTopics } = await connection.fetchJson<{ hasManyTopics?: boolean }>("access?include=topics")
-    .catch(() => ({ hasManyTopics: true }));
   const addTopic = (event: PageEvent) => {
     topics.add(event);
     return true;
   };
+  const { hasManyTopics, storage } = connection.access.value ?? {};
+  const counted = activityScan.readLast(INITIAL_EVENTS, {
+    windowEvents: LARGE_BUS_EVENTS,
+    storedEvents: storage?.events,
+  });
   if (hasManyTopics) {
     storedListeners.add(addTopic);
-    await activityScan.readLast(LARGE_BUS_EVENTS);
-    storedListeners.delete(addTopic);
   } else {
-    const counted = activityScan.readLast(INITIAL_EVENTS);
     // After a failure, the table calls its count a lower bound, and offers the rest.
     const { signal } = new AbortController();
     hasAllTopics.value = await connection.read({ filters: [">"], from: "latest" }, addTopic, signal).catch(() => false);
     drawTopics();
-    await counted;
   }
+  await counted;
+  storedListeners.delete(addTopic);
   drawTopics();
 }

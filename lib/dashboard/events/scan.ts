@@ -130,18 +130,16 @@ export class Scan<Result extends Tally> {
    * Counts the last stored events, or fewer if they are large. It never rejects.
    *
    * @param maxEvents maximum number of events of the selection's filters, whether or not they have its texts
+   * @param windowEvents number of events to count if there are more than that
+   * @param storedEvents number of the stored events, if it is known. That may save the hub two reads
    * @param delayMs time before the first request
    */
-  readLast(maxEvents: number, delayMs = 0): Promise<void> {
+  readLast(maxEvents: number, { windowEvents = maxEvents, storedEvents = 0, delayMs = 0 } = {}): Promise<void> {
     return this.#run(async (signal) => {
       await sleep(delayMs, signal);
       const last = Math.min(maxEvents, Math.ceil(MAX_CHARACTERS / await this.#readSample(signal)));
-      // A short read does not mark the start: the hub also counts events that it does not send.
-      const [oldest, first] = await Promise.all([
-        this.#findFirst({ from: this.#start }, signal),
-        this.#findFirst({ from: { last } }, signal),
-      ]);
-      const since = first?.id === oldest?.id ? undefined : await this.#findWindowStart(last, signal);
+      const fits = storedEvents <= last && await this.#hasAtMost(last, signal);
+      const since = fits ? undefined : await this.#findWindowStart(Math.min(last, windowEvents), signal);
       await this.#count(since, signal);
     });
   }
@@ -197,6 +195,15 @@ export class Scan<Result extends Tally> {
       return true;
     }, signal);
     return characters / count || 1;
+  }
+
+  /** A short read would not show this: the hub also counts events that it does not send. */
+  async #hasAtMost(count: number, signal: AbortSignal): Promise<boolean> {
+    const [oldest, first] = await Promise.all([
+      this.#findFirst({ from: this.#start }, signal),
+      this.#findFirst({ from: { last: count } }, signal),
+    ]);
+    return first?.id === oldest?.id;
   }
 
   /**

@@ -111,7 +111,7 @@ effect(() => {
   for (const event of tail.recent.list()) if (!isExpired(event)) started.addReceived(event, false);
   beganWithAllReceived = tail.hasAllReceived;
   const maxEvents = hasTopic && !search.value.hasText ? PLOTTED_EVENTS : SEARCHED_EVENTS;
-  if (canReadHistory.value) started.readLast(maxEvents, SEARCH_DEBOUNCE_MS);
+  if (canReadHistory.value) started.readLast(maxEvents, { delayMs: SEARCH_DEBOUNCE_MS });
   publishMatches();
   return () => {
     started.stop();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ListedJob } from "../../core/work/work.ts";
+import { FINISHED_JOB_STATES, type ListedJob } from "../../core/work/work.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { replaceView, view } from "../events/view.ts";
 import { formatEventTime, pluralize } from "../format.ts";
@@ -26,7 +26,11 @@ interface JobListProps {
 /** The list. */
 export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps) {
   const rows = useStableRows("jobs", jobs ?? [], "id");
-  const emptyNote = limitToToken(isSearch ? "No job matches" : `No ${view.value.state ?? "recent"} jobs`);
+  const { state } = view.value;
+  // NATS remembers no finished jobs, and other buses only the last ones.
+  const isHistory = state === undefined || FINISHED_JOB_STATES.includes(state);
+  const noJobs = isHistory ? `The group remembers no ${state ?? "recent"} jobs` : `No ${state} jobs`;
+  const emptyNote = limitToToken(isSearch ? "No job matches" : noJobs);
   return (
     <Scroller id="jobs" label="Jobs, newest first. Use the arrow keys to move; Enter shows a job.">
       <ol id="jobs">{rows.map(({ row, isGone }) => <Row key={row.id} job={row} isGone={isGone} />)}</ol>

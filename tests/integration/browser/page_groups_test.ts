@@ -70,8 +70,8 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await until("a rate", async () => Number(await page.locator("#groups .rate").textContent()) > 0);
 
     await jobs.return();
-    // The page may ask for a job that was dropped, or for the group before it learns that the group is deleted.
-    for (const status of [404, 409]) tabs.expectStatus(status);
+    // The page may ask for a job that was dropped, which NATS cannot look up, or for the group after it is deleted.
+    for (const status of [404, 501, 409]) tabs.expectStatus(status);
     await bus.groups!.delete("resize");
     await page.locator("#groups-panel").waitFor({ state: "hidden" });
     await says(page, "#missing-group-note", "This group does not exist, or your token may not see it.");

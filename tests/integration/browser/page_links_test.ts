@@ -22,16 +22,17 @@ Deno.test("the links of the dashboard", async (t) => {
   const { bus } = stack.use(await openStore("sqlite"));
   const jobs = stack.use(bus.work("resize", "image.*", { retries: 0 }));
   await jobs.ready;
-  const [dead, done] = [await bus.publish("image.a", "one"), await bus.publish("image.b", "two")];
+  const [dead, running] = [await bus.publish("image.a", "one"), await bus.publish("image.b", "two")];
   await (await jobs.next()).value?.fail("no disk");
-  await (await jobs.next()).value?.ack();
+  // NATS would not remember a job that is done.
+  await jobs.next();
   const tokens = await Tokens.parse("s3cret ana all\nl1mited bob sub=image.b work=resize\n0ther eve sub=image.b");
   const hub = stack.use(await serveHub(bus, { port: 0, tokens }));
   const { origin } = new URL(hub.url);
   /** Opens a link as a new user, who has to log in first. */
   const open = async (link: string, token = "s3cret") => {
     const tabs = stack.use(await Tabs.of(browser, link));
-    tabs.expectStatus(404);
+    for (const status of [404, 501]) tabs.expectStatus(status);
     const page = await tabs.open();
     await logIn(page, token);
     return page;
@@ -43,7 +44,7 @@ Deno.test("the links of the dashboard", async (t) => {
     await using page = await open(origin);
     await page.locator("#groups button").click();
     await says(page, "#job h3", "image.b");
-    assert.deepEqual(readHash(page), { group: "resize", job: done.id });
+    assert.deepEqual(readHash(page), { group: "resize", job: running.id });
     await page.locator("#jobs").getByText("image.a").click();
     await says(page, "#job h3", "image.a");
     assert.equal(page.url(), deadJobLink);

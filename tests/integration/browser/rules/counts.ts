@@ -34,8 +34,8 @@ export const COUNT_RULES: Rules = {
     await scene.publishAll(21_000, (index) => [`item.${index % 50}`, index % 120 === 0 ? "a needle" : "hay"]);
     await scene.open("#search=needle");
     await scene.says("#search-count", /^At least 5 topics and 166 events match; events before [\d: -]+ are left out$/);
-    await scene.says("#chart-note", /^At least 20,000 events since .*; events before [\d: -]+ are left out$/);
-    await scene.says("#total", "≥ 20,000");
+    await scene.says("#chart-note", /^At least 3,000 events since .*; events before [\d: -]+ are left out$/);
+    await scene.says("#total", "≥ 3,000");
 
     // The hub cannot answer, so the search lasts until the user stops it.
     scene.hub.running.signal("SIGSTOP");
