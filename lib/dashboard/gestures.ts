@@ -113,5 +113,5 @@ addEventListener("pointermove", (event) => {
   if (lockedBlocks === undefined) lockBlocksAbove(control, event);
 });
 addEventListener("pointerout", ({ relatedTarget }) => relatedTarget === null && stopAiming());
-// The user has to see the effects of a key or a click.
-for (const type of ["keydown", "click"]) addEventListener(type, unlockBlocks);
+// The user has to see the effects of typing or of a click.
+for (const type of ["input", "click"]) addEventListener(type, unlockBlocks);
