@@ -56,9 +56,9 @@ export function SearchBar() {
 
 /** The number of the matching events and of their topics. A screen reader reads it once for each search. */
 function MatchCount() {
-  const scan = matches.value?.scan;
+  const { scan, isExact } = matches.value ?? {};
   const text = formatMatchCount();
-  const announcement = useMemo(() => scan?.isRunning ? "" : text, [scan, scan?.isRunning]);
+  const announcement = useMemo(() => scan?.isRunning ? "" : text, [scan, scan?.isRunning, isExact]);
   return (
     <>
       <span id="search-count" class="note">{text}</span>
