@@ -191,7 +191,7 @@ Deno.test({ name: "the dashboard searches all of the past" }, async () => {
   hub.signal("SIGSTOP");
   await page.getByRole("button", { name: "Earlier" }).click();
   await says(page, "#past-state", "Reading…");
-  await page.getByRole("button", { name: "Stop" }).click();
+  await page.locator("#events-panel").getByRole("button", { name: "Stop" }).click();
   await says(page, "#past-state", "Stopped");
   hub.signal("SIGCONT");
   await page.getByRole("button", { name: "Earlier" }).click();
