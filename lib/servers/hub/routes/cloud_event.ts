@@ -48,7 +48,9 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
     throw invalidCloudEventError("it is not an object; send one event in a request");
   }
   const fields = decoded as Readonly<Record<string, unknown>>;
-  const { data, data_base64, datacontenttype } = fields;
+  // A field that is null counts as absent. Only `data` can be the JSON value null.
+  const base64 = fields.data_base64 ?? undefined;
+  const declaredType = fields.datacontenttype ?? undefined;
   const [issue] = safeParse(REQUIRED_ATTRIBUTES, fields, { abortEarly: true }).issues ?? [];
   if (issue !== undefined) {
     const name = getDotPath(issue);
@@ -72,12 +74,11 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
     }
     if (value !== null) headers[`ce-${name}`] = encodeAttribute(text);
   }
-  const hasContentType = datacontenttype !== undefined && datacontenttype !== null;
-  const type = hasContentType ? formatAttribute("datacontenttype", datacontenttype) : undefined;
-  const payload = data_base64 === undefined ? serializeData(data, texts.get("data"), type) : parseBase64(data_base64);
+  const type = declaredType === undefined ? undefined : formatAttribute("datacontenttype", declaredType);
+  const payload = base64 === undefined ? serializeData(fields.data, texts.get("data"), type) : parseBase64(base64);
   if (payload === undefined) throw invalidCloudEventError('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
-  const contentType = type ?? (data === undefined ? undefined : "application/json");
+  const contentType = type ?? (base64 === undefined && texts.has("data") ? "application/json" : undefined);
   return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
 }
 
@@ -109,6 +110,7 @@ function formatAttribute(name: string, value: unknown, json = JSON.stringify(val
 function serializeData(data: unknown, json: string | undefined, type = "application/json"): string {
   if (json === undefined) return "";
   if (isJsonMediaType(type)) return minifyJson(json);
+  if (data === null) return "";
   if (typeof data !== "string") {
     throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
   }
@@ -136,7 +138,7 @@ export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: Raw
   const type = sanitizeTopic(topic);
   const attributes: Record<string, string> = { specversion: "1.0", id, source, type, time };
   for (const [name, value] of Object.entries(headers)) {
-    const [, attribute] = /^ce-(?!specversion$|data)([a-z0-9]+)$/.exec(name) ?? [];
+    const [, attribute] = /^ce-(?!(?:specversion|data|datacontenttype)$)([a-z0-9]+)$/.exec(name) ?? [];
     if (attribute !== undefined) attributes[attribute] = decodeAttribute(value);
   }
   if (attributes.type !== type) attributes.ollietopic = type;

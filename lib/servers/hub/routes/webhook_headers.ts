@@ -64,7 +64,7 @@ export function extractWebhookHeaders(
   const hasToken = (value: string) => /[?&]token=/.test(value) || (token !== undefined && value.includes(token));
   const safe = Object.entries({ ...decoded, ...toEventHeaders(headers) })
     .filter(([name, value]) => isHeaders({ [name]: value }) && isEventHeader(name) && !hasToken(value))
-    .filter(([name]) => !isVerified || !name.includes("signature"));
+    .filter(([name]) => !isVerified || !name.includes("signature") || name.startsWith("ce-"));
   let characters = 0;
   const shortestFirst = safe.toSorted((one, other) => measureHeader(one) - measureHeader(other));
   const tooLong = new Set(shortestFirst.filter((header) => (characters += measureHeader(header)) > MAX_CHARACTERS));

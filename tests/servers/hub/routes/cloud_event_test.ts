@@ -94,6 +94,18 @@ Deno.test("an event that was published as a CloudEvent is returned as a CloudEve
   });
 });
 
+Deno.test("attributes whose names begin with data are returned in both modes", async () => {
+  const attributes = { dataschema: "urn:schema", dataref: "urn:ref", dataclassification: "internal" };
+  const sent = new CloudEvent({ ...ORDER, subject: "a", ...attributes, data: { n: 1 } });
+  for (const message of [HTTP.binary(sent), HTTP.structured(sent)]) {
+    const event = await published(message, "/pub");
+    for (const response of [createEventResponse(event), createEventResponse(event, "ollie:0")]) {
+      const { dataschema, dataref, dataclassification, data } = received(response.headers, await response.text());
+      assert.deepEqual({ dataschema, dataref, dataclassification, data }, { ...attributes, data: { n: 1 } });
+    }
+  }
+});
+
 Deno.test("an event that was not published as a CloudEvent is read as one", async () => {
   await using served = await ServedDirectory.start();
   const source = `ollie:${await served.bus.identity()}`;
@@ -158,6 +170,10 @@ Deno.test("the data of a CloudEvent becomes the payload, digit for digit", () =>
   assert.deepEqual(receivePayload(',"data":"red","datacontenttype":"text/plain"'), ["red", "text/plain"]);
   assert.deepEqual(receivePayload(',"data_base64":"/w=="'), [Uint8Array.of(255), undefined]);
   assert.deepEqual(receivePayload(""), ["", undefined]);
+  assert.deepEqual(receivePayload(',"data":1,"data_base64":null,"datacontenttype":null'), ["1", "application/json"]);
+  assert.deepEqual(receivePayload(',"data":null,"data_base64":"/w=="'), [Uint8Array.of(255), undefined]);
+  assert.deepEqual(receivePayload(',"data":null,"datacontenttype":"text/plain"'), ["", "text/plain"]);
+  assert.deepEqual(receivePayload(',"data":null'), ["null", "application/json"]);
 });
 
 Deno.test("an invalid CloudEvent is refused with the reason", async () => {

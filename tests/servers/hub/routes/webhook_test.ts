@@ -281,6 +281,12 @@ Deno.test("an event keeps a signature that the hub has not verified", async () =
   assert.equal((await hub.headersOfLast())["stripe-signature"], "t=1492774577,v1=5257a8");
 });
 
+Deno.test("a signed CloudEvent keeps an attribute that is called signature", async () => {
+  await using hub = await served();
+  await hub.post(GITHUB, { ...signedByGitHub("1", "a"), "ce-signature": "of-the-author" });
+  assert.equal((await hub.headersOfLast())["ce-signature"], "of-the-author");
+});
+
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
   await using hub = await served();
   const names = ["published-by", "reply-to", "reply-error", "job-priority", "ollie-via", "nats-rollup"];
