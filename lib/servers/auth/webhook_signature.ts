@@ -1,5 +1,6 @@
 /**
- * Verifies the signature of a webhook: GitHub's, or that of Standard Webhooks. Both are an HMAC with SHA-256.
+ * Verifies the signature of a webhook: GitHub's, which Bitbucket and Jira also use, or that of Standard Webhooks. Both
+ * are an HMAC with SHA-256.
  *
  * @see https://docs.github.com/en/webhooks/using-webhooks/validating-webhook-deliveries
  * @see https://www.standardwebhooks.com
@@ -8,8 +9,15 @@
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 
-/** The prefix of a Standard Webhooks secret. The key follows in base64. */
-export const STANDARD_SECRET_PREFIX = "whsec_";
+/** Matches the prefix of a Standard Webhooks secret, before its key in base64. Supabase also shows the version. */
+const STANDARD_SECRET_PREFIX = /^(?:v1,)?whsec_/;
+
+/** Matches the prefix of a key for the asymmetric signatures of Standard Webhooks. */
+const ASYMMETRIC_KEY_PREFIX = /^(?:v1a,)?wh[ps]k_/;
+
+/** Matches the start of the text that Standard Webhooks signs: a delivery id and a timestamp. */
+const STANDARD_PREAMBLE = /^[\w-]{1,256}\.\d{10}\./;
+const MAX_PREAMBLE_BYTES = 256 + ".1234567890.".length;
 
 /** Maximum difference between a timestamp and the clock, in seconds. It limits the replay of a captured request. */
 const TIMESTAMP_TOLERANCE_SECONDS = 300;
@@ -24,16 +32,14 @@ interface Signatures {
   readonly values: readonly Uint8Array<ArrayBuffer>[];
   /** The text that is signed before the body. */
   readonly preamble: string;
-  /** Returns the key that a secret stands for; `undefined` if the secret is for the other scheme. */
-  readonly decodeKey: (secret: string) => Uint8Array<ArrayBuffer> | undefined;
 }
 
 /** A way to sign webhooks. */
 export interface WebhookScheme {
   /** The header with the signatures. */
   readonly signatureHeader: string;
-  /** The header with the delivery id. */
-  readonly idHeader: string;
+  /** The headers in which the senders of this scheme put the delivery id. */
+  readonly idHeaders: readonly string[];
   /** The header with the time of signing, if the scheme signs one. */
   readonly timestampHeader?: string;
 }
@@ -42,9 +48,11 @@ export interface WebhookScheme {
  * The supported schemes, with those that sign the delivery id first. Svix sends Standard Webhooks under its own names.
  */
 const SCHEMES: readonly WebhookScheme[] = [
-  { signatureHeader: "webhook-signature", idHeader: "webhook-id", timestampHeader: "webhook-timestamp" },
-  { signatureHeader: "svix-signature", idHeader: "svix-id", timestampHeader: "svix-timestamp" },
-  { signatureHeader: "x-hub-signature-256", idHeader: "x-github-delivery" },
+  { signatureHeader: "webhook-signature", idHeaders: ["webhook-id"], timestampHeader: "webhook-timestamp" },
+  { signatureHeader: "svix-signature", idHeaders: ["svix-id"], timestampHeader: "svix-timestamp" },
+  { signatureHeader: "x-hub-signature-256", idHeaders: ["x-github-delivery"] },
+  // Jira and Bitbucket. GitHub also sends this header, with SHA-1.
+  { signatureHeader: "x-hub-signature", idHeaders: ["x-atlassian-webhook-identifier", "x-request-uuid"] },
 ];
 
 /**
@@ -55,7 +63,7 @@ const SCHEMES: readonly WebhookScheme[] = [
  */
 export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme | undefined): string | undefined {
   const schemes = verifiedScheme === undefined ? SCHEMES : [verifiedScheme];
-  return schemes.map(({ idHeader }) => headers.get(idHeader) || undefined).find((id) => id !== undefined);
+  return schemes.flatMap(({ idHeaders }) => idHeaders).flatMap((name) => headers.get(name) || []).at(0);
 }
 
 /**
@@ -75,38 +83,53 @@ export async function verifyWebhook(
 ): Promise<WebhookScheme> {
   const schemes = SCHEMES.filter(({ signatureHeader }) => headers.has(signatureHeader));
   if (schemes.length === 0) {
-    throw createUnauthorizedError("it has no signature; sign it with X-Hub-Signature-256, or with webhook-signature");
+    throw createUnauthorizedError(
+      "it has no signature; sign it with X-Hub-Signature-256, X-Hub-Signature or webhook-signature",
+    );
   }
   for (const scheme of schemes) {
     if (!await hasValidSignature(parseSignatures(headers, scheme), body, secrets)) continue;
     if (scheme.timestampHeader !== undefined) checkTimestamp(headers, scheme.timestampHeader, now);
     return scheme;
   }
-  throw createUnauthorizedError(
-    `its ${schemes[0].signatureHeader} is wrong; use the same secret in the sender and in the token`,
-  );
+  const [{ signatureHeader }] = schemes;
+  if (/^sha(?:1|384|512)=/i.test(headers.get(signatureHeader) ?? "")) {
+    throw createUnauthorizedError(
+      `its ${signatureHeader} does not use SHA-256; choose that in the sender, or use a token without a secret`,
+    );
+  }
+  throw createUnauthorizedError(`its ${signatureHeader} is wrong; use the same secret in the sender and in the token`);
 }
 
-/** Returns the key in a secret of Standard Webhooks; `undefined` if the secret has another form. */
-export function decodeStandardKey(secret: string): Uint8Array<ArrayBuffer> | undefined {
-  const key = secret.startsWith(STANDARD_SECRET_PREFIX)
-    ? parseBase64(secret.slice(STANDARD_SECRET_PREFIX.length))
-    : undefined;
+/** Returns why a secret cannot verify any webhook, with the remedy; `undefined` if it can. It quotes no secret. */
+export function findSecretFault(secret: string): string | undefined {
+  if (ASYMMETRIC_KEY_PREFIX.test(secret)) {
+    return "the secret is a key for asymmetric signatures, which the hub does not verify; " +
+      "use the sender's secret that begins with whsec_, or a token without a secret";
+  }
+  if (STANDARD_SECRET_PREFIX.test(secret) && decodeStandardKey(secret) === undefined) {
+    return "the secret has no key in base64 after whsec_; copy it from the sender again";
+  }
+}
+
+/** Returns the key in a secret of Standard Webhooks, whose prefix is optional; `undefined` if it is not base64. */
+function decodeStandardKey(secret: string): Uint8Array<ArrayBuffer> | undefined {
+  const key = parseBase64(secret.replace(STANDARD_SECRET_PREFIX, ""));
   return key?.length === 0 ? undefined : key;
 }
 
-function parseSignatures(headers: Headers, { signatureHeader, idHeader, timestampHeader }: WebhookScheme): Signatures {
+function parseSignatures(headers: Headers, { signatureHeader, idHeaders, timestampHeader }: WebhookScheme): Signatures {
   const text = headers.get(signatureHeader) ?? "";
   if (timestampHeader === undefined) {
     const [, digits = ""] = /^sha256=([\da-f]{64})$/i.exec(text) ?? [];
     const value = Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
-    return { values: [value], preamble: "", decodeKey: (secret) => utf8.encode(secret) };
+    return { values: [value], preamble: "" };
   }
   // A sender that changes its secret signs with the old and the new one. Other versions than `v1` are not HMACs.
   const values = text.split(" ").filter((word) => word.startsWith("v1,")).slice(0, MAX_SIGNATURES)
     .flatMap((word) => parseBase64(word.slice("v1,".length)) ?? []);
-  const preamble = `${headers.get(idHeader) ?? ""}.${headers.get(timestampHeader) ?? ""}.`;
-  return { values, preamble, decodeKey: decodeStandardKey };
+  const preamble = `${headers.get(idHeaders[0]) ?? ""}.${headers.get(timestampHeader) ?? ""}.`;
+  return { values, preamble };
 }
 
 async function hasValidSignature(
@@ -118,12 +141,21 @@ async function hasValidSignature(
   const signed = new Uint8Array(preamble.length + body.length);
   signed.set(preamble);
   signed.set(body, preamble.length);
-  for (const bytes of secrets.flatMap((secret) => signatures.decodeKey(secret) ?? [])) {
+  for (const bytes of listKeys(secrets, signed, preamble.length > 0)) {
     const key = await crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["verify"]);
     // `verify` compares in constant time.
     for (const value of signatures.values) if (await crypto.subtle.verify("HMAC", key, value, signed)) return true;
   }
   return false;
+}
+
+/** Returns the keys with which a sender that shows one of these secrets may have signed a text. */
+function listKeys(secrets: readonly string[], signed: Uint8Array, isStandard: boolean): Uint8Array<ArrayBuffer>[] {
+  const decoded = isStandard ? secrets.flatMap((secret) => decodeStandardKey(secret) ?? []) : [];
+  // The secret's own text is the key for GitHub, and for some senders of Standard Webhooks, such as Polar. The start of
+  // the signed text keeps them apart. Otherwise, a signature of one scheme would pass for another body in the other.
+  const hasPreamble = STANDARD_PREAMBLE.test(String.fromCharCode(...signed.subarray(0, MAX_PREAMBLE_BYTES)));
+  return hasPreamble === isStandard ? [...decoded, ...secrets.map((secret) => utf8.encode(secret))] : decoded;
 }
 
 function checkTimestamp(headers: Headers, name: string, now: number): void {

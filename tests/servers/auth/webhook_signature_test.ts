@@ -68,6 +68,27 @@ Deno.test("the example of Standard Webhooks is refused when a part of it is chan
   }
 });
 
+Deno.test("a secret of Standard Webhooks may have a version, or no prefix", async () => {
+  for (const secret of [`v1,${SECRET}`, SECRET.slice("whsec_".length)]) await verifyStandard({ secrets: [secret] });
+});
+
+Deno.test("a sender of Standard Webhooks may use the text of its secret as the key", async () => {
+  for (const secret of ["polar_whs_ovyN6cPrTv56", SECRET]) {
+    const signature = `v1,${createHmac("sha256", secret).update(`${ID}.${SECONDS}.{}`).digest("base64")}`;
+    await verifyStandard({ signature, body: "{}", secrets: [secret] });
+  }
+});
+
+Deno.test("a signature of one scheme is not valid for another body in the other scheme", async () => {
+  const sign = (text: string) => createHmac("sha256", GITHUB_SECRET).update(text).digest();
+  const standardText = `${ID}.${SECONDS}.{}`;
+  const asGitHub = { body: standardText, signature: `sha256=${sign(standardText).toString("hex")}` };
+  await assert.rejects(verifyGitHub(asGitHub), { status: 401 });
+  const signature = `v1,${sign(`{"ref":"a.${SECONDS}.b"}`).toString("base64")}`;
+  const asStandard = { id: '{"ref":"a', body: 'b"}', signature, secrets: [GITHUB_SECRET] };
+  await assert.rejects(verifyStandard(asStandard), { status: 401 });
+});
+
 Deno.test("a request without a signature is refused", async () => {
   const verified = verifyWebhook(new Headers(), new Uint8Array(), [SECRET]);
   await assert.rejects(verified, { status: 401, message: /it has no signature/ });

@@ -60,6 +60,10 @@ function signedByGitHub(body: Body, delivery: string, secret = SECRET): Fields {
   return { "x-github-delivery": delivery, "x-hub-signature-256": `sha256=${signature}` };
 }
 
+function signedByAtlassian(body: string, id: string, idHeader = "x-atlassian-webhook-identifier"): Fields {
+  return { [idHeader]: id, "x-hub-signature": signedByGitHub(body, id)["x-hub-signature-256"] };
+}
+
 function signedByShop(body: string, id: string, seconds = Math.floor(Date.now() / 1000)): Fields {
   const signature = createHmac("sha256", STANDARD_KEY).update(`${id}.${seconds}.${body}`).digest("base64");
   return { "webhook-id": id, "webhook-timestamp": `${seconds}`, "webhook-signature": `v1,${signature}` };
@@ -192,6 +196,21 @@ Deno.test("a wrong or missing signature gets 401, stores nothing, and leaves the
   await hub.post(GITHUB, signedByGitHub("pushed", "a"), "pushed");
   await hub.post(SHOP, signedByShop("paid", "a"), "paid");
   assert.deepEqual(await hub.stored(), ["paid", "pushed"]);
+});
+
+Deno.test("the X-Hub-Signature of Jira and Bitbucket is verified", async () => {
+  await using hub = await served();
+  assert.equal((await hub.post(GITHUB, signedByAtlassian("signed", "a"), "forged")).status, 401);
+  assert.equal((await hub.post(GITHUB, signedByAtlassian("signed", "a"), "signed")).status, 200);
+  assert.deepEqual(await hub.stored(), ["signed"]);
+  assert.equal((await hub.headersOfLast())["x-hub-signature"], undefined);
+});
+
+Deno.test("a signature with SHA-1 is refused with its cause", async () => {
+  await using hub = await served();
+  const signature = `sha1=${createHmac("sha1", SECRET).update("1").digest("hex")}`;
+  const { status, text } = await hub.post(GITHUB, { "x-hub-signature": signature });
+  assert.match(`${status} ${text}`, /^401 cannot accept the webhook: its x-hub-signature does not use SHA-256; /);
 });
 
 Deno.test("a signature covers the bytes that were sent", async () => {
@@ -404,6 +423,9 @@ Deno.test("a line with a wrong secret is refused without quoting the secret", as
       ["pub=a secret=", /^line 1: the secret is empty; /],
       ["pub=a secret=s3cret%", /^line 1: the secret is not in percent-encoding; /],
       ["pub=a secret=whsec_", /^line 1: the secret has no key in base64 after whsec_; /],
+      ["pub=a secret=v1,whsec_s3cret|v1,whsec_AAAA", /^line 1: the secret has no key in base64 after whsec_; /],
+      ["pub=a secret=whpk_s3cret", /^line 1: the secret is a key for asymmetric signatures, /],
+      ["pub=a secret=v1a,whsk_s3cret", /^line 1: the secret is a key for asymmetric signatures, /],
       ["pub=a secret=whsec_s3cret!", /^line 1: the secret has no key in base64 after whsec_; /],
     ] as const
   ) {
