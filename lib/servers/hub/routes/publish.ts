@@ -18,10 +18,10 @@ import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts
 import type { Visitor } from "../../auth/visitor.ts";
 import { readDeliveryId, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
-import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
+import { CLOUD_EVENT_TYPE, PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
-import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
+import { extractQuery, extractWebhookHeaders, hasWebhookHeader, QUERY_HEADER } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
 
 /** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
@@ -37,6 +37,9 @@ export interface ReadPublishOptions extends BodyLimits {
 
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in an idempotency key. */
 const MAX_DELIVERY_ID_LENGTH = 256;
+
+/** The query parameters that the hub reads. */
+const OPTION_NAMES = Object.keys(PUBLISH.query.entries);
 
 /**
  * Reads a request to publish an event.
@@ -65,9 +68,13 @@ export async function readPublishRequest(
   // Deno sorts the headers for each pass over them.
   const fields = [...request.headers];
   const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
+  // On a hub without tokens, `?token=any` is not a secret, and a value such as "Germany" must stay.
+  const token = visitor.name === undefined ? undefined : urlToken || readHeaderToken(request);
+  // A webhook also keeps the options, since its sender may have its own meaning for such a name, or sign the URL.
+  const sentQuery = extractQuery(request.url, token, isWebhook ? [] : OPTION_NAMES);
   const sent = isWebhook
-    ? extractWebhookHeaders(fields, urlToken || readHeaderToken(request), verifiedScheme !== undefined)
-    : toEventHeaders(fields);
+    ? extractWebhookHeaders(fields, sentQuery, token, verifiedScheme !== undefined)
+    : { ...toEventHeaders(fields), ...sentQuery !== "" && { [QUERY_HEADER]: sentQuery } };
   const { payload, headers } = isStructured
     ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
     : { payload: body, headers: sent };

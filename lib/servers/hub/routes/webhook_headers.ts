@@ -1,6 +1,7 @@
 /**
  * The headers that the event of a webhook keeps. Its sender cannot mark them with `Ollie-Header-`, and the operator
  * cannot change them. So the event keeps all that are safe to store, and no header is a reason to refuse a delivery.
+ * The query of the URL becomes a header, too, since some senders put their only data there.
  *
  * @module
  */
@@ -13,14 +14,22 @@ import {
   PUBLISHED_BY,
   TTL_HEADER,
 } from "../../../core/event/headers.ts";
+import { decodePercentEscapes } from "../../../platform/network/address.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
 import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
+
+/** The header with the query of the URL. */
+export const QUERY_HEADER = "query";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
 const WEBHOOK_HEADER_PATTERN = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;
 
 /** Matches the name of a credential. Bitbucket names the kind of an event in `x-event-key`. */
 const CREDENTIAL_HEADER_PATTERN =
-  /auth(?!or\b)|cookie|token|secret|passw|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
+  /auth(?!or\b)|cookie|token|secret|passw|pwd|\bpass\b|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
+
+/** Matches the name of a public part of a signature, such as `paypal-auth-algo` or `github-public-key-identifier`. */
+const SIGNATURE_PART_PATTERN = /\b(?:signature|nonce|timestamp|algo|algorithm|key-(?:id|identifier|version))$/;
 
 /** Headers that describe the connection, the encoding of the body, or the response. */
 const TRANSPORT_HEADER_PATTERNS: readonly RegExp[] = [
@@ -46,14 +55,36 @@ export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
 }
 
 /**
+ * Returns the query of a URL without credentials. The other parameters keep their order and their encoding, which a
+ * signature may cover.
+ *
+ * @param token the sender's token
+ * @param omitted the names of further parameters to leave out
+ * @returns the query without its `?`; empty if no parameter remains
+ */
+export function extractQuery(url: string, token: string | undefined, omitted: readonly string[]): string {
+  if (!url.includes("?")) return "";
+  return new URL(url).search.slice(1).split("&").filter((parameter) => {
+    const [name] = new URLSearchParams(parameter).keys();
+    if (name === undefined || omitted.includes(name)) return false;
+    // As the name of a header, `api_key` and `apiKey` are `api-key`.
+    const words = name.replace(/(?<=[a-z])(?=[A-Z])|_/g, "-").toLowerCase();
+    return !isCredentialName(words) && !hasToken(parameter, token);
+  }).join("&");
+}
+
+/**
  * Reads the headers of an event from those of a webhook. If they are too long together, the longest are dropped.
  *
+ * @param query the result of {@linkcode extractQuery}
  * @param token the sender's token, which a proxy may have copied, with the URL, into a header of any name
  * @param isVerified whether the hub has verified the signature. It is then dropped, since it would let a subscriber
  * replay the request. Otherwise, a subscriber needs it to verify the request
+ * @throws {HttpError} If the query is too long to keep.
  */
 export function extractWebhookHeaders(
   headers: readonly HttpHeader[],
+  query: string,
   token: string | undefined,
   isVerified: boolean,
 ): EventHeaders {
@@ -61,13 +92,21 @@ export function extractWebhookHeaders(
   const priority = stripHttpPriority(decoded.priority ?? "");
   if (priority === "") delete decoded.priority;
   else decoded.priority = priority;
-  const hasToken = (value: string) => /[?&]token=/.test(value) || (token !== undefined && value.includes(token));
   const safe = Object.entries({ ...decoded, ...toEventHeaders(headers) })
-    .filter(([name, value]) => isHeaders({ [name]: value }) && isEventHeader(name) && !hasToken(value))
+    .filter(([name, value]) => isHeaders({ [name]: value }) && isEventHeader(name) && !hasToken(value, token))
     .filter(([name]) => !isVerified || !name.includes("signature") || name.startsWith("ce-"));
+  const queryHeader: [string, string] = [QUERY_HEADER, query];
+  if (query !== "") safe.push(queryHeader);
   let characters = 0;
   const shortestFirst = safe.toSorted((one, other) => measureHeader(one) - measureHeader(other));
   const tooLong = new Set(shortestFirst.filter((header) => (characters += measureHeader(header)) > MAX_CHARACTERS));
+  if (tooLong.has(queryHeader)) {
+    throw new HttpError(
+      400,
+      `cannot accept the webhook: its query and headers have more than ${MAX_CHARACTERS} characters; ` +
+        "send the data in the body",
+    );
+  }
   return Object.fromEntries(safe.filter((header) => !tooLong.has(header)));
 }
 
@@ -76,7 +115,18 @@ function isEventHeader(name: string): boolean {
   // The attributes of a CloudEvent have names such as `partitionkey` and `authtype`.
   if (name.startsWith("ce-")) return true;
   if (RESERVED_NAMES.includes(name) || RESERVED_PREFIX.test(name)) return false;
-  return !CREDENTIAL_HEADER_PATTERN.test(name) && !isTransportHeader(name);
+  return !isCredentialName(name) && !isTransportHeader(name);
+}
+
+function isCredentialName(name: string): boolean {
+  return CREDENTIAL_HEADER_PATTERN.test(name) && !SIGNATURE_PART_PATTERN.test(name);
+}
+
+/** Whether a text has the sender's token, or a URL with any token. */
+function hasToken(text: string, token: string | undefined): boolean {
+  return [text, decodePercentEscapes(text)].some((form) =>
+    /[?&;]token=/.test(form) || (token !== undefined && form.includes(token))
+  );
 }
 
 function isTransportHeader(name: string): boolean {

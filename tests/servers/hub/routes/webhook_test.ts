@@ -306,6 +306,52 @@ Deno.test("a signed CloudEvent keeps an attribute that is called signature", asy
   assert.equal((await hub.headersOfLast())["ce-signature"], "of-the-author");
 });
 
+Deno.test("an event keeps the public parts of a signature, whose names look like those of credentials", async () => {
+  await using hub = await served();
+  const names = [
+    "paypal-auth-algo",
+    "github-public-key-identifier",
+    "github-public-key-signature",
+    "x-authy-signature",
+  ];
+  await hub.post(PLAIN, Object.fromEntries(names.map((name) => [name, "x"])));
+  const headers = await hub.headersOfLast();
+  assert.deepEqual(names.filter((name) => headers[name] !== "x"), []);
+});
+
+Deno.test("an event keeps the query of a webhook in its order and encoding", async () => {
+  await using hub = await served();
+  const rest = "id=2&id=1&text=a+b%20%C3%BC%ff&flag&author_id=7&ttl=1h&auth_signature=ab%3D&key_id=3";
+  assert.equal((await hub.post(`/pub/hook.a?kind=payment&token=plain+t0ken&${rest}`, { query: "x" }, "")).status, 200);
+  assert.equal((await hub.headersOfLast()).query, `kind=payment&${rest}`);
+});
+
+Deno.test("an event has no credential of a query", async () => {
+  await using hub = await served();
+  const credentials = `%74oken=x api_key=x apiKey=x Password=x pass=x hub.verify_token=x client_secret=x plain+t0ken
+    copy=plain%2Bt0ken back=%2Fpub%3Ftoken%3Dx`.split(/\s+/);
+  await hub.post(`${PLAIN}&${credentials.join("&")}&n=1`);
+  assert.equal((await hub.headersOfLast()).query, "n=1");
+  await hub.post("/pub/hook.a?copy=all-t0ken&secret=x&n=2", bearer("all-t0ken"));
+  assert.equal((await hub.headersOfLast()).query, "n=2");
+});
+
+Deno.test("a webhook is refused if its query is too long to keep", async () => {
+  await using hub = await served();
+  const { status, text } = await hub.post(`${PLAIN}&text=${"a".repeat(7200)}`);
+  assert.match(`${status} ${text}`, /^400 cannot accept the webhook: its query and headers have more than 7168 /);
+  assert.deepEqual(await hub.stored(), []);
+});
+
+Deno.test("a hub without tokens keeps the query, with or without a token in it", async () => {
+  await using bus = new RecordingBus();
+  await using hub = await createHubHandler(bus, { anonymous: true });
+  for (const query of ["token=any&land=Germany", "land=Germany&ttl=1h", "ttl=1h"]) {
+    await hub(new Request(`http://localhost/pub/n?${query}`, { method: "POST" }));
+  }
+  assert.deepEqual(bus.options.map((options) => options?.headers?.query), ["land=Germany", "land=Germany", undefined]);
+});
+
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
   await using hub = await served();
   const names = ["published-by", "reply-to", "reply-error", "job-priority", "ollie-via", "nats-rollup"];
