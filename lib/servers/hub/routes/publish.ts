@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { BatchEvent, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
@@ -80,9 +81,12 @@ export async function readPublishRequest(
     : { payload: body, headers: sent };
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
-  const deduplication = deliveryId === undefined
+  // If the id is signed, a captured request must not become a new event by a change of its unsigned query.
+  const identifyingQuery = verifiedScheme?.timestampHeader === undefined ? sentQuery : "";
+  const deliveryKey = deliveryId && await computeDeliveryKey(deliveryId, identifyingQuery, body);
+  const deduplication = deliveryKey === undefined
     ? { key: idempotencyKey }
-    : toDeduplicationOptions(resolvedTopic, deliveryId, due !== undefined);
+    : toDeduplicationOptions(resolvedTopic, deliveryKey, due !== undefined);
   const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
@@ -98,14 +102,24 @@ export async function readPublishRequest(
   return { topic: resolvedTopic, payload: content.payload, options: supported };
 }
 
-/** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function toDeduplicationOptions(topic: string, deliveryId: string, isDelayed: boolean): RawPublishOptions {
+/**
+ * Returns the text by which a retry is recognized. The id alone is not enough: GitHub sends the same one to each hook
+ * that watches a repository. A sender that changes the body of a retry gets a second event, which is better than a loss.
+ */
+async function computeDeliveryKey(deliveryId: string, query: string, body: Uint8Array): Promise<string> {
   if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
     throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }
-  if (!isDelayed) return { key: deliveryId, deduplicationWindow: "days" };
+  const digest = await crypto.subtle.digest("SHA-256", Buffer.concat([Buffer.from(`${query}\n`), body]));
+  // 128 bits keep the key short, and a store hashes only a long one.
+  return `${deliveryId} ${Buffer.from(digest, 0, 16).toString("base64url")}`;
+}
+
+/** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
+function toDeduplicationOptions(topic: string, key: string, isDelayed: boolean): RawPublishOptions {
+  if (!isDelayed) return { key, deduplicationWindow: "days" };
   // With a key, a retry would move the schedule, or add another once that has fired.
-  return { producer: { id: `${topic} ${deliveryId}`, sequence: 0, oldest: 0 } };
+  return { producer: { id: `${topic} ${key}`, sequence: 0, oldest: 0 } };
 }
 
 /** Whether the body is a CloudEvent in structured mode. */

@@ -429,11 +429,46 @@ Deno.test("a delayed webhook is stored once, also when its retry comes after it 
 
 Deno.test("a delivery id suppresses no event of another sender or topic", async () => {
   await using hub = await served();
-  await hub.post("/pub/hook.a?token=other-t0ken", { "webhook-id": "a" }, "other sender");
-  await hub.post("/pub/hook.b?token=plain+t0ken", { "webhook-id": "a" }, "other topic");
-  await hub.post(PLAIN, { "webhook-id": "a" }, "first");
-  await hub.post(PLAIN, { "webhook-id": "a" }, "again");
-  assert.deepEqual(await hub.stored(), ["first", "other sender", "other topic"]);
+  await hub.post("/pub/hook.a?token=other-t0ken", { "webhook-id": "a" });
+  await hub.post("/pub/hook.b?token=plain+t0ken", { "webhook-id": "a" });
+  await hub.post(PLAIN, { "webhook-id": "a" });
+  await hub.post(PLAIN, { "webhook-id": "a" });
+  assert.deepEqual(await hub.stored(), ["1", "1", "1"]);
+});
+
+const SENDERS: Record<string, readonly [target: string, sign: (body: string, id: string) => Fields]> = {
+  "GitHub": [GITHUB, signedByGitHub],
+  "Jira": [GITHUB, signedByAtlassian],
+  "Bitbucket": [GITHUB, (body, id) => signedByAtlassian(body, id, "x-request-uuid")],
+  "Standard Webhooks": [SHOP, signedByShop],
+  "a sender without a secret": [PLAIN, (_, id) => ({ "svix-id": id })],
+};
+
+for (const [sender, [target, sign]] of Object.entries(SENDERS)) {
+  Deno.test(`each body with the same delivery id is published once, for ${sender}`, async () => {
+    await using hub = await served();
+    for (const body of ["one", "two", "one", "two"]) await hub.post(target, sign(body, "a"), body);
+    assert.deepEqual(await hub.stored(), ["one", "two"]);
+  });
+}
+
+Deno.test("each body with the same delivery id is delayed once", async () => {
+  await using hub = await served();
+  const ids: string[] = [];
+  for (const body of ["one", "two", "one"]) {
+    const { text } = await hub.post("/pub/hook.a?due=1h", { ...bearer("all-t0ken"), "webhook-id": "a" }, body);
+    ids.push(JSON.parse(text).id);
+  }
+  assert.deepEqual(ids.map((id) => ids.indexOf(id)), [0, 1, 0]);
+});
+
+Deno.test("another query makes a second event, unless the delivery id is signed", async () => {
+  await using hub = await served();
+  for (const query of ["n=1", "n=2", "n=1"]) {
+    await hub.post(`${GITHUB}&${query}`, signedByGitHub("github", "a"), "github");
+    await hub.post(`${SHOP}&${query}`, signedByShop("shop", "a"), "shop");
+  }
+  assert.deepEqual(await hub.stored(), ["github", "github", "shop"]);
 });
 
 Deno.test("an added header does not replace a signed delivery id", async () => {

@@ -47,7 +47,7 @@ async function useEverything(machine: Machine, user: User, before: readonly User
       assert(response.ok, await response.text());
     }
     await succeed(`mosquitto_pub -q 1 -r -L ${mqtt}/served -m $user`);
-    const repeated = { method: "POST", body: `${user}\n`, headers: { "x-github-delivery": "same" } };
+    const repeated = { method: "POST", body: lines(all.slice(0, 1)), headers: { "x-github-delivery": "same" } };
     await fetch(new URL("/pub/hook", address), repeated).then((response) => response.text());
     assert.equal(await succeed("ollie events -e hook $bus"), lines(all.slice(0, 1)));
     await succeed(`ollie clients ${address.replace("http", "ws")}`);
