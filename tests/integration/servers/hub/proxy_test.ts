@@ -40,7 +40,7 @@ const TOPICS = [
 
 /** Returns a topic as a path: encoded, and with plain slashes and reserved characters where a URL can have them. */
 function toPaths(topic: string): string[] {
-  const plain = encodeURI(topic).replace(/[#?]/g, encodeURIComponent);
+  const plain = encodeURI(topic).replace(/[#?]|\/$/g, encodeURIComponent);
   return [encodeURIComponent(topic), ...plain.includes("/./") ? [] : [plain]];
 }
 
