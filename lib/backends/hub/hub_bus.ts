@@ -8,6 +8,7 @@ import type { Published, RawPublishOptions, RawSubscribeOptions, RawSubscription
 import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
+import { correctCharset } from "../../core/event/charset.ts";
 import { createFallbackId, RawEvent } from "../../core/event/event.ts";
 import { addPriorityHeader, normalizeHeaders } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
@@ -166,7 +167,7 @@ export class HubBus extends AbstractBus {
     const isValidText = typeof payload === "string" && 3 * payload.length <= MAX_PAYLOAD_BYTES &&
       payload.isWellFormed();
     const content = isValidText ? payload : validatePayload(topic, payload);
-    const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
+    const headers = correctCharset(payload, normalizeHeaders(topic, addPriorityHeader(topic, options)));
     const envelope = formatEnvelope({ topic, payload: content, headers });
     return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });
   }

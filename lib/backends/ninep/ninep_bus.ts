@@ -17,6 +17,7 @@ import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { correctCharset } from "../../core/event/charset.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
@@ -127,7 +128,8 @@ export class NinepBus extends AbstractBus {
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     if (options.producer) checkCapabilities(topic, { producer: options.producer }, this.#capabilities);
     const payload_base64 = validatePayload(topic, payload).toBase64();
-    const { headers, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
+    const { headers: declared, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
+    const headers = correctCharset(payload, declared);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
     const { key } = options;

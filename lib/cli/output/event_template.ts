@@ -4,21 +4,19 @@
  * @module
  */
 import type { RawEvent } from "../../core/event/event.ts";
-import { escapeTerminators } from "../../core/event/text.ts";
+import { escapeTerminators, formatPayloadText } from "../../core/event/text.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { formatList } from "../options/args.ts";
 
 const utf8 = new TextEncoder();
-const NEWLINE = 10;
 
 /** Fields of an event that a template can name. */
 const FIELD_GETTERS: Readonly<Record<string, (event: RawEvent) => Uint8Array>> = {
   id: ({ id }) => utf8.encode(id),
   time: ({ time }) => utf8.encode(time),
   topic: ({ topic }) => utf8.encode(sanitizeTopic(topic)),
-  // `echo` adds a newline to its text. The template decides where lines end.
-  payload: ({ payload }) => payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload,
+  payload: formatPayloadText,
 };
 
 const HEADER_PREFIX = "headers.";

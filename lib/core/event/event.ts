@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH, tryParseJson } from "../../platform/encoding/json.ts";
 import { isInFuture } from "../../platform/time/clock.ts";
+import { correctCharset, hasOtherCharset, readLossyText, readText } from "./charset.ts";
 
 /** The parts of an event. */
 export interface EventParts {
@@ -32,7 +32,7 @@ export interface EventParts {
   readonly deadline?: number | undefined;
 }
 
-const utf8 = new TextDecoder();
+const utf8 = new TextEncoder();
 
 /**
  * One event, as every backend delivers it. Subscribers share it, so none of them may write into its payload.
@@ -70,12 +70,12 @@ export class RawEvent implements EventParts {
   }
 
   /**
-   * Decodes the payload as UTF-8.
+   * Decodes the payload in the charset that its `content-type` names, or else as UTF-8.
    *
-   * @returns the text, in which U+FFFD stands for each byte that is not UTF-8
+   * @returns the text, in which U+FFFD stands for each invalid byte
    */
   text(): string {
-    return utf8.decode(this.payload);
+    return readLossyText(this.payload, this.headers);
   }
 
   /**
@@ -123,12 +123,18 @@ export interface EventContent {
   readonly headers?: EventHeaders;
 }
 
+/** The character with which .NET and PowerShell begin a text, and its first byte in UTF-8. */
+const BYTE_ORDER_MARK = 0xfeff;
+const BYTE_ORDER_MARK_START = 0xef;
+
 /** A payload that is text. */
 export interface ReadablePayload {
-  /** The payload as text. */
+  /** The payload as text. If it is JSON, it has no byte order mark. */
   readonly text: string;
   /** The JSON value of the text, with its numbers rounded to doubles; `undefined` if it is not read as JSON. */
   readonly json: { readonly value: unknown } | undefined;
+  /** Whether the payload is JSON after a byte order mark. */
+  readonly hasDroppedMark?: boolean;
 }
 
 /** Whether a media type is one of JSON, such as `application/json` or `application/ld+json; charset=utf-8`. */
@@ -136,23 +142,32 @@ export function isJsonMediaType(type: string): boolean {
   return /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i.test(type);
 }
 
-/** Returns a payload as text; `undefined` if it is not UTF-8. */
-export function readText(payload: Uint8Array | string): string | undefined {
-  return typeof payload === "string" ? payload : tryDecodeUtf8(payload);
-}
-
 /**
  * Reads a payload as text, and as JSON unless its event declares another type.
  *
- * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
+ * @returns `undefined` if the payload is not valid in its charset, or looks like JSON that is too complex
  */
 export function readPayload(payload: Uint8Array | string, headers?: EventHeaders): ReadablePayload | undefined {
-  const text = readText(payload);
+  const text = readText(payload, headers);
   if (text === undefined) return undefined;
   const type = headers?.["content-type"];
   if (type && !isJsonMediaType(type)) return { text, json: undefined };
-  if (isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
-  return { text, json: tryParseJson(text) };
+  // RFC 8259, section 8.1, lets a parser ignore the mark. Any other text keeps it.
+  const hasDroppedMark = text.charCodeAt(0) === BYTE_ORDER_MARK;
+  const source = hasDroppedMark ? text.slice(1) : text;
+  if (isTooComplex(source, MAX_VALUE_DEPTH)) return undefined;
+  const json = tryParseJson(source);
+  return json === undefined ? { text, json } : { text: source, json, hasDroppedMark };
+}
+
+/**
+ * Returns a payload for output that has no `content-type`: text as UTF-8, and JSON without a byte order mark. Any
+ * other payload stays as it is.
+ */
+export function toUtf8Payload(payload: Uint8Array, headers: EventHeaders | undefined): Uint8Array {
+  if (payload[0] !== BYTE_ORDER_MARK_START && !hasOtherCharset(headers)) return payload;
+  const text = readPayload(payload, headers)?.text;
+  return text === undefined ? payload : utf8.encode(text);
 }
 
 /**
@@ -172,7 +187,8 @@ export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
 
 /** Whether a text without a `content-type` is read as something other than itself. */
 export function looksLikeJson(text: string): boolean {
-  return isTooComplex(text, MAX_VALUE_DEPTH) || tryParseJson(text) !== undefined;
+  const readable = readPayload(text);
+  return readable === undefined || readable.json !== undefined;
 }
 
 // A published string stays a string. It is stored as its bytes. If subscribers would read those as JSON, as with
@@ -202,12 +218,15 @@ export function removeTextMark(headers: EventHeaders | undefined): EventHeaders 
 }
 
 /**
- * Replaces {@linkcode TEXT_MARK} with JSON's quotes for a bus without headers, so that its subscribers get the same
- * value.
+ * Adapts the `content-type` of a text to its bus, so that subscribers get the same value. For a bus without headers,
+ * JSON's quotes replace {@linkcode TEXT_MARK}. A string gets the charset in which it is stored.
  */
 export function adaptTextMark(content: EventContent, capabilities: { readonly headers: boolean }): EventContent {
   const { payload, headers } = content;
-  if (capabilities.headers || headers?.["content-type"] !== TEXT_MARK) return content;
+  if (capabilities.headers || headers?.["content-type"] !== TEXT_MARK) {
+    const corrected = correctCharset(payload, headers);
+    return corrected === headers ? content : { payload, headers: corrected };
+  }
   const text = readText(payload);
   return { payload: needsTextMark(text) ? JSON.stringify(text) : payload, headers: removeTextMark(headers) };
 }

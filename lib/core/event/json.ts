@@ -5,6 +5,7 @@
  */
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
+import { hasOtherCharset, readText } from "./charset.ts";
 import {
   type EventContent,
   type EventHeaders,
@@ -13,7 +14,6 @@ import {
   markText,
   type RawEvent,
   readPayload,
-  readText,
 } from "./event.ts";
 
 const DEL = 0x7f;
@@ -33,7 +33,7 @@ export const PAYLOAD_ENCODINGS = ["auto", "text", "base64"] as const;
  * The field that holds a payload in JSON:
  *
  * - `auto`: `payload`, a JSON value or a string, by the event's `content-type` or else by its bytes.
- * - `text`: `payload_text`, always a string; `payload_base64` if the bytes are not UTF-8.
+ * - `text`: `payload_text`, always a string; `payload_base64` if the bytes are not that text in UTF-8.
  * - `base64`: `payload_base64`.
  */
 export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
@@ -101,18 +101,22 @@ export function formatPayloadFields(
   isLossless: (text: string) => boolean = isLosslessAsJsonLine,
 ): string {
   if (encoding !== "auto") {
-    const text = encoding === "text" ? readText(payload) : undefined;
-    return text === undefined ? formatBase64Field(payload) : `"payload_text":${JSON.stringify(text)}`;
+    const text = encoding === "text" ? readText(payload, headers) : undefined;
+    if (text === undefined) return formatBase64Field(payload);
+    const field = `"payload_text":${JSON.stringify(text)}`;
+    return isTranscoded(payload, headers, text) ? `${field},${formatBase64Field(payload)}` : field;
   }
   const readable = readPayload(payload, headers);
   if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
     return `"payload":null,${formatBase64Field(payload)}`;
   }
-  const { text, json } = readable;
+  const { text, json, hasDroppedMark } = readable;
+  const hasOtherBytes = hasDroppedMark || isTranscoded(payload, headers, text);
   if (json === undefined) {
     const field = `"payload":${JSON.stringify(text)}`;
     // A reader would add quotes to malformed JSON, since it arrives as a string.
-    return isJsonMediaType(headers?.["content-type"] ?? "") ? `${field},${formatBase64Field(payload)}` : field;
+    const isMalformed = isJsonMediaType(headers?.["content-type"] ?? "");
+    return hasOtherBytes || isMalformed ? `${field},${formatBase64Field(payload)}` : field;
   }
   const { value } = json;
   const wellFormed = replaceLoneSurrogates(text);
@@ -120,7 +124,12 @@ export function formatPayloadFields(
   const isRestorable = typeof value === "string"
     ? jsonToPayload(value, markText(value, headers)) === text
     : isLossless(text);
-  return wellFormed === text && isRestorable ? field : `${field},${formatBase64Field(payload)}`;
+  return wellFormed === text && isRestorable && !hasOtherBytes ? field : `${field},${formatBase64Field(payload)}`;
+}
+
+/** Whether the text of a payload has other bytes in UTF-8 than in the payload's charset. */
+function isTranscoded(payload: Uint8Array | string, headers: EventHeaders | undefined, text: string): boolean {
+  return hasOtherCharset(headers) && readText(payload) !== text;
 }
 
 /** Whether `parseEventLine` returns a JSON payload unchanged. It keeps the characters that the line has. */

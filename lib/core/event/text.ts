@@ -4,7 +4,7 @@
  * @module
  */
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import type { RawEvent } from "./event.ts";
+import { type RawEvent, toUtf8Payload } from "./event.ts";
 import { sanitizeTopic } from "./topic.ts";
 
 const NEWLINE = 10;
@@ -21,15 +21,21 @@ const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, let
 };
 
 /**
- * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped, and
- * {@linkcode escapeTerminators} keeps the rest together.
+ * Formats an event as `topic payload`. The topic is one word, and {@linkcode escapeTerminators} keeps the payload
+ * together.
  *
  * @param terminator the terminator that the caller appends
  * @returns the text, without a terminator
  */
-export function formatEventText({ topic, payload }: RawEvent, terminator: Terminator = "line"): Uint8Array {
-  const content = payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload;
-  return concatBytes([utf8.encode(`${sanitizeTopic(topic)} `), escapeTerminators(content, terminator)]);
+export function formatEventText(event: RawEvent, terminator: Terminator = "line"): Uint8Array {
+  const content = escapeTerminators(formatPayloadText(event), terminator);
+  return concatBytes([utf8.encode(`${sanitizeTopic(event.topic)} `), content]);
+}
+
+/** Returns a payload as a part of a text in UTF-8. It drops a newline at the end, such as the one that `echo` adds. */
+export function formatPayloadText({ payload, headers }: RawEvent): Uint8Array {
+  const bytes = toUtf8Payload(payload, headers);
+  return bytes.at(-1) === NEWLINE ? bytes.subarray(0, -1) : bytes;
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { checkOptions, MILLISECONDS, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
+import { readLossyText } from "../event/charset.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
 import { topicToTypeAndId, type TypeAndId } from "../event/topic.ts";
@@ -38,7 +39,7 @@ export interface BusEvent<Detail = unknown> {
   readonly headers: EventHeaders;
   /** The user who published the event, if a server with tokens has received it. No client can set it. */
   readonly publisher: string | undefined;
-  /** Decodes the payload as UTF-8. U+FFFD stands for each byte that is not. */
+  /** Decodes the payload in the charset of its `content-type`, or else as UTF-8. Invalid bytes become U+FFFD. */
   text(): string;
   /**
    * Records that the event has been handled, where its subscription has a cursor.
@@ -97,8 +98,6 @@ export interface SourceEvent extends EventParts {
   ack?(): Promise<void>;
 }
 
-const utf8 = new TextDecoder();
-
 /** An event with its name and its value. These are properties, so that a log or a copy of the event has them. */
 export class TypedEvent implements BusEvent {
   readonly id: string;
@@ -128,7 +127,7 @@ export class TypedEvent implements BusEvent {
   }
 
   text(): string {
-    return utf8.decode(this.payload);
+    return readLossyText(this.payload, this.headers);
   }
 
   async ack(): Promise<void> {
@@ -228,7 +227,7 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
     return this.#event.payload;
   }
 
-  /** Decodes the payload as UTF-8. */
+  /** {@linkcode BusEvent.text}. */
   text(): string {
     return this.#event.text();
   }

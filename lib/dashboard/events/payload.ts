@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
-import { JsonText, keepJsonText, parseJson, parsePlainJson } from "../../platform/encoding/json.ts";
+import { readText } from "../../core/event/charset.ts";
+import { readPayload } from "../../core/event/event.ts";
+import { JsonText, keepJsonText, parseJson } from "../../platform/encoding/json.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
 
 /** Default for the maximum length of a one-line preview. */
@@ -21,7 +22,7 @@ const MAX_NUMBER_ENVELOPE_CHARACTERS = 4000;
 
 /** A payload, read from an envelope. */
 interface DecodedPayload {
-  /** The payload as text; `undefined` if it is not UTF-8. */
+  /** The payload as text; `undefined` if it is binary. */
   readonly text?: string;
   /** The payload's bytes, if the envelope holds it as bytes. */
   readonly bytes?: Uint8Array;
@@ -96,14 +97,9 @@ function decodeLine(line: string): DecodedPayload {
     // If it is the same string as in the envelope, the payload is text that is not JSON.
     return payload === envelope.payload ? { text: payload } : { text: payload, value: envelope.payload };
   }
-  const text = tryDecodeUtf8(payload);
-  if (text === undefined) return { text, bytes: payload };
-  try {
-    return { text, bytes: payload, value: keepJsonText(parsePlainJson(text), () => text) };
-  } catch {
-    // It is not JSON, or is nested too deeply.
-    return { text, bytes: payload };
-  }
+  // JSON that is too complex to parse is still text.
+  const { text, json } = readPayload(payload, envelope.headers) ?? { text: readText(payload, envelope.headers) };
+  return { text, bytes: payload, value: keepJsonText(json?.value, () => text) };
 }
 
 /** Returns a value whose numbers `JSON.stringify` writes as they are in a payload. */

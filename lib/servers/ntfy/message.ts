@@ -4,7 +4,7 @@
  * @see https://docs.ntfy.sh/subscribe/api/#json-message-format
  * @module
  */
-import type { EventParts } from "../../core/event/event.ts";
+import { type EventParts, toUtf8Payload } from "../../core/event/event.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { decodePercentEscapes } from "../../platform/network/address.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
@@ -55,7 +55,7 @@ export function toNtfyMessage({ id, time, topic, payload, headers = {} }: EventP
     ...head,
     event: "message",
     topic,
-    ...encodeContent(payload),
+    ...encodeContent(toUtf8Payload(payload, headers)),
     title,
     priority: /^[1-5]$/.test(priority ?? "") ? Number(priority) : undefined,
     tags: tags?.split(","),

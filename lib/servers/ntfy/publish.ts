@@ -5,10 +5,10 @@
  * @see https://docs.ntfy.sh/publish/
  * @module
  */
+import { readLossyText, readText } from "../../core/event/charset.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
-import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../platform/encoding/json.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -65,10 +65,16 @@ export function isUnifiedPush(parameters: Parameters): boolean {
 /**
  * Reads a message to publish from a request.
  *
+ * @param body the request's body, or the text from its JSON
  * @param overrides parameters from the path or the JSON
  * @throws {HttpError} If the request is malformed, or asks for something that this server does not have.
  */
-export function readMessage(request: Request, topic: string, body: Uint8Array, overrides?: ParameterValues): NtfyEvent {
+export function readMessage(
+  request: Request,
+  topic: string,
+  body: Uint8Array | string,
+  overrides?: ParameterValues,
+): NtfyEvent {
   const parameters = new Parameters(request, overrides);
   refuseUnsupported(parameters);
   const get = (name: ParameterName) => {
@@ -81,7 +87,7 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
     return text === undefined ? undefined : parse(text);
   };
   const isMarkdown = parameters.isEnabled("markdown") || get("content_type")?.toLowerCase() === MARKDOWN;
-  const { traceparent, tracestate } = toEventHeaders(request.headers);
+  const sent = toEventHeaders(request.headers);
   const headers = buildHeaders({
     title: get("title"),
     priority: read("priority", parsePriority)?.toString(),
@@ -93,10 +99,11 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
     actions: read("actions", formatActions),
     [SEQUENCE_HEADER]: read("sequence_id", parseSequenceId),
     "content-type": isMarkdown ? MARKDOWN : undefined,
-    traceparent,
-    tracestate,
+    traceparent: sent.traceparent,
+    tracestate: sent.tracestate,
   });
-  return { topic, payload: buildPayload(parameters, body), headers, due: read("delay", parseDelay) };
+  const payload = buildPayload(parameters, toPayloadBytes(topic, body), typeof body === "string" ? {} : sent);
+  return { topic, payload, headers, due: read("delay", parseDelay) };
 }
 
 /**
@@ -105,7 +112,7 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
  * @throws {HttpError} If the body is not such JSON, or asks for something that this server does not have.
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
-  const fields = parseFields(new TextDecoder().decode(body));
+  const fields = parseFields(readLossyText(body, toEventHeaders(request.headers)));
   const overrides: ParameterValues = {};
   for (const name of JSON_FIELDS) {
     const value = fields.get(name) ?? "";
@@ -119,12 +126,7 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
   }
   const topic = stringifyValue(fields.get("topic") ?? "");
   if (topic === "") throw new NtfyError("topic", "the topic is missing; add it to the JSON");
-  return readMessage(
-    request,
-    topic,
-    toPayloadBytes(topic, stringifyValue(fields.get("message") ?? "") || DEFAULT_TEXT),
-    overrides,
-  );
+  return readMessage(request, topic, stringifyValue(fields.get("message") ?? "") || DEFAULT_TEXT, overrides);
 }
 
 /**
@@ -163,14 +165,17 @@ function createUploadError(cause: string): NtfyError {
   return new NtfyError("upload", `cannot publish ${cause}: this server has no uploads; send the file's URL in Attach`);
 }
 
-function buildPayload(parameters: Parameters, body: Uint8Array): Uint8Array {
+/** @param headers their `content-type` may name the charset of the body */
+function buildPayload(parameters: Parameters, body: Uint8Array, headers: EventHeaders): Uint8Array {
   if (isUnifiedPush(parameters)) {
     if (body.length <= MAX_TEXT_BYTES) return body.length > 0 ? body : utf8.encode(DEFAULT_TEXT);
     throw new HttpError(413, `cannot publish ${body.length} bytes by UnifiedPush: send ${MAX_TEXT_BYTES} at most`);
   }
   const attach = parameters.get("attach");
   // In a parameter, clients write a line break as \n.
-  const text = body.length > 0 ? tryDecodeUtf8(body)?.trim() : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
+  const text = body.length > 0
+    ? readText(body, headers)?.trim()
+    : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
   if (text === undefined) {
     if (attach === undefined) throw createUploadError("a body that is not UTF-8");
     throw new NtfyError("text", "cannot publish: the body is not UTF-8; with the Attach header, the body must be text");

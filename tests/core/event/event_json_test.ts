@@ -34,7 +34,8 @@ Deno.test("an event as JSON has its payload as a JSON value or a string, and as 
     ['{"\x9b": "\\\\"}', '"payload":{"\\u009b": "\\\\"},"payload_base64":"eyLCmyI6ICJcXCJ9"'],
     ['"red"', '"payload":"red","payload_base64":"InJlZCI="'],
     ['"12"', '"payload":"12","payload_base64":"IjEyIg=="'],
-    ["\ufeff1", '"payload":"\ufeff1"'],
+    ["\ufeff1", '"payload":1,"payload_base64":"77u/MQ=="'],
+    ["\ufeffa", '"payload":"\ufeffa"'],
     ["{", '"payload":"{"'],
     [Uint8Array.of(0xff, 0x00, 0x0a), '"payload":null,"payload_base64":"/wAK"'],
   ];
@@ -61,7 +62,7 @@ Deno.test("property: an event line keeps the payload's value and bytes, and has 
         let value: unknown = null;
         try {
           value = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true }).decode(bytes);
-          value = JSON.parse(String(value));
+          value = JSON.parse(String(value).replace(/^\ufeff/, ""));
         } catch {
           // A payload that is not JSON becomes a string, and one that is not UTF-8 becomes null.
         }

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import * as fc from "fast-check";
-import { looksLikeJson, readPayload, readText } from "../../../lib/core/event/event.ts";
+import { readText } from "../../../lib/core/event/charset.ts";
+import { looksLikeJson, readPayload } from "../../../lib/core/event/event.ts";
 import { decodeValue } from "../../../lib/core/typed/values.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { formatEnvelope } from "../../../lib/protocols/hub/envelope.ts";
@@ -41,7 +42,7 @@ Deno.test("a short binary payload is encoded and decoded without an exception", 
   assert.equal(decode.mock.calls.filter(({ error }) => error).length, 0);
 });
 
-Deno.test("property: a text is read as JSON exactly if JSON.parse takes it", async () => {
+Deno.test("property: a text is read as JSON exactly if JSON.parse takes it, after a byte order mark", async () => {
   const space = fc.constantFrom("", "", " ", "\n\t\r", "\u00a0", "\ufeff");
   const token = fc.constantFrom(...'[[[]]]{}"",:-+.01eE\\ \n', "true", "false", "null", '"a"', '"\\""', "-1.5E+3");
   const json = fc.tuple(fc.jsonValue(), fc.nat(1)).map(([value, indent]) => JSON.stringify(value, null, indent));
@@ -50,7 +51,8 @@ Deno.test("property: a text is read as JSON exactly if JSON.parse takes it", asy
     .map(([before, text, after, depth]) => "[".repeat(depth) + before + text + after + "]".repeat(depth));
   await fc.assert(
     fc.property(texts, (text) => {
-      assert.deepEqual(readPayload(text)?.json, tryOrUndefined(() => ({ value: JSON.parse(text) })));
+      const source = text.replace(/^\ufeff/, "");
+      assert.deepEqual(readPayload(text)?.json, tryOrUndefined(() => ({ value: JSON.parse(source) })));
     }),
     { numRuns: 2000 },
   );

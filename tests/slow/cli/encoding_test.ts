@@ -44,3 +44,17 @@ Deno.test("a line of JSON can have U+FFFD in its topic, headers and payload", as
   const { topic, headers, payload } = JSON.parse(await succeed("events", "-f", "json", directory.path));
   assert.deepEqual({ topic, headers, payload }, event);
 });
+
+Deno.test("a template prints the text of an imported payload, whose bytes stay", async () => {
+  using directory = temporaryDirectory();
+  const script = String.raw`
+    type='content-type=text/plain; charset=latin1'
+    printf '\xef\xbb\xbf[1]' | ollie pub ./a t
+    printf 'T\xfcr' | ollie pub --header "$type" ./a t
+    ollie pub -d Tür --header "$type" ./a t
+    ollie events -f json ./a | ollie pub --json ./b
+    ollie events -f '<{payload}>' ./b
+    ollie events -f raw ./b | od -An -tx1`;
+  const { stdout } = await shell(script, { cwd: directory.path });
+  assert.equal(stdout.replace(/\s+/g, " "), "<[1]> <Tür> <Tür> ef bb bf 5b 31 5d 54 fc 72 54 c3 bc 72 ");
+});

@@ -5,6 +5,7 @@
  */
 import type { Published, Publisher, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
+import { correctCharset } from "../../../core/event/charset.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -71,7 +72,8 @@ export class DirectoryPublisher implements Publisher {
    */
   protected startPublish(topic: string, payload: Uint8Array | string, options: QueueOptions = {}): Promise<Published> {
     checkTopic(topic);
-    return this.write(topic, toPayloadBytes(topic, payload), options, { names: this.generateNames(topic, options) });
+    const corrected = { ...options, headers: correctCharset(payload, options.headers) };
+    return this.write(topic, toPayloadBytes(topic, payload), corrected, { names: this.generateNames(topic, options) });
   }
 
   async #track(writing: Promise<Published>): Promise<Published> {

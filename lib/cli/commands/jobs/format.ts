@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { readPayload } from "../../../core/event/event.ts";
+import { type EventHeaders, readPayload } from "../../../core/event/event.ts";
 import { encodeTerminalSafeJson, formatPayloadFields } from "../../../core/event/json.ts";
 import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
 import { quoteFilters } from "../../../core/work/group_filters.ts";
@@ -111,7 +111,7 @@ export function describeJob({ group, job, payload }: JobWithPayload): string {
     ? "(not kept: NATS stores no attempts, and a directory stores only recent ones)"
     : undefined;
   const facts = { id, group, time, topic, state, priority, failures, worker, since, due, reason };
-  const head = formatFields({ ...facts, payload: formatPayload(payload), attempts });
+  const head = formatFields({ ...facts, payload: formatPayload(payload, job.headers), attempts });
   return [head, ...job.attempts.map(describeAttempt)].join("\n");
 }
 
@@ -128,9 +128,9 @@ function describeAttempt(attempt: Attempt): string {
   });
 }
 
-function formatPayload(payload: Uint8Array | undefined): string {
+function formatPayload(payload: Uint8Array | undefined, headers: EventHeaders | undefined): string {
   if (payload === undefined) return "(the bus has removed the event)";
-  const text = readPayload(payload)?.text;
+  const text = readPayload(payload, headers)?.text;
   if (text === undefined) return `(${payload.length} bytes, which --json prints)`;
   if (text.length <= MAX_PAYLOAD_CHARACTERS) return text;
   return `${text.slice(0, MAX_PAYLOAD_CHARACTERS)}\n(cut here; --json prints all ${payload.length} bytes)`;

@@ -306,8 +306,8 @@ function defineJobAction(
 
 const NO_QUERY = GROUP_OPERATION.query;
 const DELAY_QUERY = v.pick(ACTION_QUERY, ["delay"]);
-const REASON = { description: "The reason in UTF-8, for the operator.", content: BINARY_CONTENT };
-const OUTPUT = { description: "The output to add, in UTF-8.", content: BINARY_CONTENT };
+const REASON = { description: "The reason as text, for the operator.", content: BINARY_CONTENT };
+const OUTPUT = { description: "The output to add, as text.", content: BINARY_CONTENT };
 const ACKNOWLEDGE = defineJobAction("done", "acknowledgeJob", "Acknowledge a job", NO_QUERY);
 
 /** `POST /work/GROUP/JOB/ACTION`. */

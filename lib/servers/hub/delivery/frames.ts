@@ -4,8 +4,9 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
+import { readText } from "../../../core/event/charset.ts";
 import { decodeValue } from "../../../core/typed/values.ts";
-import { needsTextMark, type RawEvent, readText, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
+import { needsTextMark, type RawEvent, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";

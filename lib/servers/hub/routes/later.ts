@@ -6,6 +6,7 @@
  */
 import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../../core/bus/delayed.ts";
 import type { EventParts } from "../../../core/event/event.ts";
+import { toUtf8Payload } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
@@ -126,7 +127,7 @@ async function searchEvents(context: RequestContext, { kind, topic, offset, limi
 async function summarizeEvent(context: RequestContext, event: DelayedEvent): Promise<DelayedSummary> {
   const { id, time, topic, key, cron, timeZone: tz } = event;
   const { payload, headers } = await readVisibleEvent(context, id) ?? {};
-  const content = payload && { size: payload.length, preview: decodePreview(payload) };
+  const content = payload && { size: payload.length, preview: decodePreview(toUtf8Payload(payload, headers)) };
   return { id, time, topic, key, cron, tz, author: headers?.[PUBLISHED_BY], ...content };
 }
 

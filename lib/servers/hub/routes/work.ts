@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { readLossyText } from "../../../core/event/charset.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
@@ -13,7 +14,7 @@ import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
-import { type BodyLimits, readBody } from "../../http/event_message.ts";
+import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
 import type { Input } from "../api/operation.ts";
 import type { Output } from "../api/schemas.ts";
 import {
@@ -184,7 +185,7 @@ export class WorkRoutes {
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
   async #readText({ request, visitor, group }: GroupRequest): Promise<string> {
-    const text = new TextDecoder().decode(await readBody(request, visitor, this.#limits));
+    const text = readLossyText(await readBody(request, visitor, this.#limits), toEventHeaders(request.headers));
     await visitor.refresh();
     visitor.checkWork(group);
     return text;
