@@ -1,6 +1,7 @@
 /** The shell function `ollie_pub`, in the shells that it is for. */
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { encodeTopic } from "../../../lib/core/event/topic.ts";
 import { within } from "../../support/deadline.ts";
 import { AS_OTHERS, ollie, OLLIE_IN_SHELL } from "../../support/ollie.ts";
@@ -106,6 +107,15 @@ for (const shell of ["bash", "zsh"] as const) {
     const [first, ...others] = listNames(bus.path);
     assert.deepEqual(Deno.readFileSync(`${bus.path}/events/${first}`), bytes);
     assert.deepEqual(others.map((name) => Deno.readTextFileSync(`${bus.path}/events/${name}`)), ["", "", "-n %s\\n"]);
+  });
+
+  test("refuses a standard input that readers would refuse", async () => {
+    using bus = await newBus();
+    const script = `head -c "$2" /dev/zero | ollie_pub "$1" n; ollie_pub "$1" n < /dev/zero`;
+    const { code, stderr } = await run(shell, script, [bus.path, `${MAX_PAYLOAD_BYTES}`]);
+    assert(code === 1 && stderr.includes("longer than the limit of 10 MiB"), stderr);
+    assert.deepEqual(readPayloads(bus.path).map(({ length }) => length), [MAX_PAYLOAD_BYTES]);
+    assert.deepEqual([...Deno.readDirSync(`${bus.path}/tmp`)], []);
   });
 
   test("keeps the events of each shell in order when several shells publish", async () => {

@@ -48,7 +48,7 @@ ollie_pub() {
         state=taken
         if [[ ! -e $bus/events/$file ]]; then
           state=failed
-          if [[ $# == 2 ]]; then command cat; else printf %s "$2"; fi >&3 2>&4 &&
+          if [[ $# == 2 ]]; then _ollie_read "$bus/tmp/$file"; else printf %s "$2"; fi >&3 2>&4 &&
             command sync -- "$bus/tmp/$file" 2>&4 && command mv -f -- "$bus/tmp/$file" "$bus/events/" 2>&4 &&
             state=published && command sync -- "$bus/events" 2>&4 && return
         fi
@@ -68,6 +68,14 @@ ollie_pub() {
     fi
     now=$((now + 1))
   done
+}
+
+# Copies standard input to standard output, which is the file $1. Fails for more than the 10 MiB that readers accept.
+_ollie_read() {
+  command head -c 10485761 || return
+  (($(command wc -c < "$1") <= 10485760)) && return
+  echo 'ollie_pub: standard input is longer than the limit of 10 MiB; split it, or publish its location instead' >&2
+  return 1
 }
 
 # Succeeds if the way to a bus has no link, and no other user can change it. A shell cannot confine its writes.
