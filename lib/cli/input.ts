@@ -3,13 +3,23 @@
  *
  * @module
  */
-import { concatBytes } from "../platform/encoding/bytes.ts";
+import { MAX_PAYLOAD_BYTES } from "../core/event/limits.ts";
+import { concatBytes, formatSize } from "../platform/encoding/bytes.ts";
 import { errorReason } from "../platform/runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
 const READ_BUFFER_BYTES = 64 * 1024;
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
+
+/** Standard input, or a line of it, is longer than its limit. */
+export class InputTooLongError extends CommandError {
+  /** @param subject the part of the input that is too long */
+  constructor(subject: string, maxBytes: number) {
+    super(`${subject} is longer than the limit of ${formatSize(maxBytes)}; split it, or publish its location instead`);
+  }
+}
 
 /**
  * Tells a user on a terminal how to end the input.
@@ -25,23 +35,25 @@ export function printStdinHint(commandName: string): void {
 /**
  * Reads standard input to its end.
  *
- * @throws {CommandError} If standard input cannot be read.
+ * @throws {CommandError} If standard input cannot be read, or as soon as it has more than `maxBytes`.
  */
-export async function readInput(): Promise<Uint8Array> {
+export async function readInput(maxBytes: number = MAX_PAYLOAD_BYTES): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
+  let size = 0;
   // The reads may block, since there is nothing else to do. But process 1 must be able to call its signal listeners.
-  if (Deno.pid === 1) {
-    for await (const chunk of readInputChunks()) chunks.push(chunk.slice());
-    return concatBytes(chunks);
+  for await (const chunk of Deno.pid === 1 ? readInputChunks() : readInputChunksSync()) {
+    size += chunk.length;
+    if (size > maxBytes) throw new InputTooLongError("standard input", maxBytes);
+    // Copy the bytes, since the next read uses the same buffer.
+    chunks.push(chunk.slice());
   }
+  return concatBytes(chunks);
+}
+
+function* readInputChunksSync(): Generator<Uint8Array> {
   const buffer = new Uint8Array(READ_BUFFER_BYTES);
   try {
-    for (;;) {
-      const bytes = Deno.stdin.readSync(buffer);
-      if (bytes === null) return concatBytes(chunks);
-      // Copy the bytes, since the next read uses the same buffer.
-      chunks.push(buffer.slice(0, bytes));
-    }
+    for (let bytes; (bytes = Deno.stdin.readSync(buffer)) !== null;) yield buffer.subarray(0, bytes);
   } catch (error) {
     throw toInputError(error);
   }
@@ -64,7 +76,7 @@ export async function* readInputChunks(): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Reads the lines of standard input, without their newlines. A line is valid until the next one is read.
+ * Reads the lines of standard input, as {@linkcode readInputLineBatches} does. A line is valid until the next one is read.
  *
  * @throws {CommandError} If standard input cannot be read.
  */
@@ -72,23 +84,46 @@ export async function* readInputLines(): AsyncGenerator<Uint8Array> {
   for await (const lines of readInputLineBatches()) yield* lines;
 }
 
-/** Reads the lines of standard input in batches of those that have arrived together. Each is valid until the next. */
-export async function* readInputLineBatches(): AsyncGenerator<Uint8Array[]> {
+/**
+ * Reads the lines of standard input in batches of those that have arrived together. Each is valid until the next.
+ * The lines lack their LF or CRLF, and the first lacks a byte order mark.
+ *
+ * @throws {InputTooLongError} After the lines before one with more than `maxBytes`, without reading all of that.
+ */
+export async function* readInputLineBatches(maxBytes: number = MAX_PAYLOAD_BYTES): AsyncGenerator<Uint8Array[]> {
+  let isFirst = true;
+  for await (const lines of splitInput(BYTE_ORDER_MARK.length + maxBytes + "\r".length)) {
+    if (isFirst && lines.length > 0) {
+      if (BYTE_ORDER_MARK.every((byte, at) => lines[0][at] === byte)) {
+        lines[0] = lines[0].subarray(BYTE_ORDER_MARK.length);
+      }
+      isFirst = false;
+    }
+    const tooLongAt = lines.findIndex((line) => line.length > maxBytes);
+    yield tooLongAt < 0 ? lines : lines.slice(0, tooLongAt);
+    if (tooLongAt >= 0) throw new InputTooLongError("the line", maxBytes);
+  }
+}
+
+/** Splits standard input into lines. It ends with the start of a line, once that has more than `maxBytes`. */
+async function* splitInput(maxBytes: number): AsyncGenerator<Uint8Array[]> {
   let partialLine: Uint8Array[] = [];
+  let partialBytes = 0;
   for await (const chunk of readInputChunks()) {
     const lines: Uint8Array[] = [];
     let start = 0;
     for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
       const rest = chunk.subarray(start, end);
-      const line = partialLine.length === 0 ? rest : concatBytes([...partialLine, rest]);
-      // On Windows, a newline is CRLF. Elsewhere, the CR belongs to the payload.
-      lines.push(Deno.build.os === "windows" && line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
-      partialLine = [];
+      const line = partialBytes === 0 ? rest : concatBytes([...partialLine, rest]);
+      lines.push(line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
+      [partialLine, partialBytes] = [[], 0];
     }
     if (start < chunk.length) partialLine.push(chunk.slice(start));
+    partialBytes += chunk.length - start;
     yield lines;
+    if (partialBytes > maxBytes) break;
   }
-  if (partialLine.length > 0) yield [concatBytes(partialLine)];
+  if (partialBytes > 0) yield [concatBytes(partialLine)];
 }
 
 function toInputError(error: unknown): CommandError {

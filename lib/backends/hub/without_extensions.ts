@@ -4,12 +4,13 @@
  *
  * @module
  */
+import type { FieldName } from "../../core/bus/publish/fields.ts";
 import { removeTextMark } from "../../core/event/event.ts";
 import { eventNameToTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { type Envelope, isControl, toRecord } from "../../protocols/hub/envelope.ts";
+import { isControl, toRecord } from "../../protocols/hub/envelope.ts";
 import { formatBasicEnvelope } from "../../protocols/hub/basic.ts";
 import type { ClientMessageType } from "../../protocols/hub/message.ts";
 import { decodeExactPayload, type Incoming, toReceivedEnvelope, toReceivedEvent } from "./incoming.ts";
@@ -23,7 +24,7 @@ const REQUEST_EXTENSIONS: { readonly [Type in ClientMessageType]?: string } = {
 };
 
 /** The fields of an envelope that must not be left out, with their names in errors. */
-const EXTENSION_FIELDS: { readonly [Field in keyof Envelope]?: string } = {
+const EXTENSION_FIELDS: { readonly [Name in FieldName]?: string } = {
   headers: "headers",
   due: "delayed events",
   cron: "recurring events",

@@ -14,8 +14,8 @@ export const MAX_HEADER_CHARACTERS = 8192;
 /** The header in which a server names the token that published an event. NATS reserves names with `ollie-`. */
 export const PUBLISHED_BY = "published-by";
 
-/** Matches a header name: a token of RFC 9110, section 5.6.2, in lower case. */
-const NAME_PATTERN = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
+/** Matches a header name: a token of RFC 9110, section 5.6.2. */
+const NAME_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
 /** Matches a header value: no control characters, and no white space at its ends. */
 // deno-lint-ignore no-control-regex
 const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
@@ -29,20 +29,37 @@ const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
  * @throws {RefusedEventError} If a name or a value cannot be sent, or they are too long.
  */
 export function normalizeHeaders(topic: string, headers: EventHeaders | undefined): EventHeaders | undefined {
-  if (headers === undefined) return undefined;
+  return headers && checkHeaders({ ...headers }, (reason) => refuseEvent(topic, reason));
+}
+
+/**
+ * Like {@linkcode normalizeHeaders}, but throws the caller's error, and may return the same object.
+ *
+ * @param refuse receives the rule that a header breaks
+ */
+export function checkHeaders(
+  values: Readonly<Record<string, unknown>>,
+  refuse: (reason: string) => never,
+): EventHeaders | undefined {
+  const reason = findViolation(values);
+  if (reason !== undefined) refuse(reason);
+  // Each value is a text now.
+  const headers = values as EventHeaders;
+  const names = Object.keys(headers);
+  if (names.length === 0) return undefined;
   // Most headers are normal already, such as those that a server has checked.
-  const copy = { ...headers };
-  if (findViolation(copy) === undefined) return Object.keys(copy).length === 0 ? undefined : copy;
-  const normalized = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
-  const reason = findViolation(normalized);
-  if (reason !== undefined) refuseEvent(topic, reason);
-  return normalized;
+  if (names.every(isLowerCase)) return headers;
+  return Object.fromEntries(names.map((name) => [name.toLowerCase(), headers[name]]));
 }
 
 /** Whether a value can be the headers of an event. */
 export function isHeaders(value: unknown): value is EventHeaders {
   return typeof value === "object" && value !== null && !Array.isArray(value) &&
-    findViolation(value as Readonly<Record<string, unknown>>) === undefined;
+    findViolation(value as Readonly<Record<string, unknown>>) === undefined && Object.keys(value).every(isLowerCase);
+}
+
+function isLowerCase(name: string): boolean {
+  return name === name.toLowerCase();
 }
 
 function findViolation(headers: Readonly<Record<string, unknown>>): string | undefined {

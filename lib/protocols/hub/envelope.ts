@@ -12,11 +12,13 @@
  *
  * @module
  */
-import type { ProducerSequence } from "../../core/bus/bus.ts";
-import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
-import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS } from "../../core/bus/publish/options.ts";
-import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../core/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import {
+  type EventOptions,
+  parseEventContent,
+  parseEventOptions,
+  type RefuseField,
+} from "../../core/bus/publish/fields.ts";
+import { type EventContent, type EventHeaders, jsonToPayload } from "../../core/event/event.ts";
 import { formatHeadersField, formatPayloadFields, type PayloadEncoding } from "../../core/event/json.ts";
 import { RESERVED_PREFIX, sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
@@ -32,10 +34,9 @@ import {
 } from "../../platform/encoding/json.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
-import { parseDue } from "../../platform/time/parse.ts";
 
 /** A parsed envelope. */
-export interface Envelope {
+export interface Envelope extends EventOptions {
   /** Type of the event. A type that begins with `__` is a control message. */
   readonly type: string;
   /** Id that the event concerns, such as that of a user; empty if there is none. */
@@ -46,27 +47,9 @@ export interface Envelope {
    */
   readonly payload: unknown;
   /** The bytes of the payload in base64, where the JSON value does not determine them. */
-  readonly payload_base64?: string;
-  /** Identities of the buses that the event has been on, if a link copied it. */
-  readonly via?: readonly string[];
-  /** Headers of the event, by names in lower case. */
-  readonly headers?: EventHeaders;
-  /** When the event happened, or was published first on another bus. */
-  readonly time?: string;
-  /** Whether the bus skips the event if it has one with the same `time`, topic and payload. `via` implies it. */
-  readonly copy?: true;
-  /** The idempotency key of the event or the schedule, within its topic. */
-  readonly key?: string;
-  /** The producer and sequence by which the bus recognizes a retry. */
-  readonly producer?: ProducerSequence;
-  /** When the bus is to publish the event. */
-  readonly due?: string;
-  /** The cron expression of a recurring event. */
-  readonly cron?: string;
-  /** The time zone of `cron`. */
-  readonly tz?: string;
-  /** Time to live, in milliseconds. */
-  readonly ttl_ms?: number;
+  readonly payload_base64?: unknown;
+  /** The exact text of the payload, in place of the JSON value. */
+  readonly payload_text?: unknown;
   /** Milliseconds for which the client has queued the event. The hub subtracts them from the time to live. */
   readonly age_ms?: number;
   /** `ref` of the event without which this one must not be published; `null` starts such a chain. */
@@ -79,6 +62,12 @@ export interface Envelope {
 
 /** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
 const MAX_REF_CHARACTERS = 1000;
+
+/** The fields of an envelope that are not options of its event. */
+const OWN_FIELDS = ["type", "id", "payload", "ref", "follows", "age_ms"];
+
+/** An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event. */
+const DELIVERY_FIELDS = ["type", "id", "payload", "at", "time", "original_time"];
 
 /** The error for a text that is not an envelope. The message names the reason. */
 export class EnvelopeError extends Error {
@@ -117,26 +106,11 @@ export function parseEnvelope(text: string): Envelope {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
   const fields = decoded as Readonly<Record<string, unknown>>;
-  const { type, id = "", payload_base64, via, headers, at, time, key, due, follows, ref } = fields;
+  const { type, id = "", payload_text, payload_base64, at, age_ms, follows, ref } = fields;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
-  if (payload_base64 === undefined && !("payload" in decoded)) {
+  if (payload_base64 === undefined && payload_text === undefined && !("payload" in decoded)) {
     throw new EnvelopeError('an envelope needs a "payload", which may be null');
-  }
-  if (payload_base64 !== undefined && typeof payload_base64 !== "string") {
-    throw new EnvelopeError('"payload_base64" takes a string');
-  }
-  if (via !== undefined && !isVia(via)) {
-    throw new EnvelopeError(`"via" takes a list of identities of buses, ${MAX_HOPS} at most`);
-  }
-  if (headers !== undefined && !isHeaders(headers)) {
-    throw new EnvelopeError(
-      `"headers" takes an object with a text for each name in lower case, ${MAX_HEADER_CHARACTERS} characters at most`,
-    );
-  }
-  const dueTime = typeof due === "string" ? parseDue(due) : undefined;
-  if (due !== undefined && dueTime === undefined) {
-    throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
   }
   const isInterpretedByHub = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
   const payload = isInterpretedByHub
@@ -144,22 +118,11 @@ export function parseEnvelope(text: string): Envelope {
     : keepJsonText(fields.payload, () => extractRawField(text, "payload"));
   // Most envelopes have no further fields, and spreading them all costs a tenth of the time.
   const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = { type, id, payload: payload ?? null };
+  Object.assign(envelope, parseEventOptions(fields, refuseField, at === undefined ? OWN_FIELDS : DELIVERY_FIELDS));
+  if (payload_text !== undefined) envelope.payload_text = payload_text;
   if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
-  if (via !== undefined) envelope.via = via;
-  if (headers !== undefined) envelope.headers = headers;
-  // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
-  if (typeof time === "string" && at === undefined) envelope.time = time;
-  if (fields.copy === true) envelope.copy = true;
-  if (isIdempotencyKey(key)) envelope.key = key;
-  else if (key !== undefined) {
-    throw new EnvelopeError(`"key" takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);
-  }
-  if (fields.producer !== undefined) envelope.producer = decodeProducer(fields.producer, EnvelopeError);
-  if (dueTime !== undefined) envelope.due = dueTime;
-  if (fields.cron !== undefined) envelope.cron = requireString("cron", fields.cron);
-  if (fields.tz !== undefined) envelope.tz = requireString("tz", fields.tz);
-  if (fields.ttl_ms !== undefined) envelope.ttl_ms = requireMilliseconds("ttl_ms", fields.ttl_ms);
-  if (fields.age_ms !== undefined) envelope.age_ms = requireMilliseconds("age_ms", fields.age_ms);
+  if (typeof age_ms === "number" && age_ms >= 0) envelope.age_ms = age_ms;
+  else if (age_ms !== undefined) throw new EnvelopeError('"age_ms" takes a number of milliseconds');
   if (follows === null || typeof follows === "number") envelope.follows = follows;
   else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
   if (ref !== undefined) {
@@ -177,15 +140,9 @@ function parseFrameJson(text: string): unknown {
   }
 }
 
-function requireString(field: string, value: unknown): string {
-  if (typeof value === "string") return value;
-  throw new EnvelopeError(`"${field}" takes a string`);
-}
-
-function requireMilliseconds(field: string, value: unknown): number {
-  if (typeof value === "number" && value >= 0) return value;
-  throw new EnvelopeError(`"${field}" takes a number of milliseconds`);
-}
+const refuseField: RefuseField = (name, problem) => {
+  throw new EnvelopeError(`"${name}" ${problem}`);
+};
 
 function parseRef(ref: unknown): unknown {
   const text = stringifyJson(ref);
@@ -208,16 +165,10 @@ export function isControl({ type }: Envelope): boolean {
 /**
  * Returns the payload and the headers that a hub stores for an envelope.
  *
- * @throws {EnvelopeError} If the envelope's `payload_base64` is not base64.
+ * @throws {EnvelopeError} If the envelope's `payload_base64` or `payload_text` is invalid.
  */
 export function decodeEnvelopeContent(envelope: Envelope): EventContent {
-  const headers = envelope.payload_base64 === undefined
-    ? markText(envelope.payload, envelope.headers)
-    : envelope.headers;
-  return {
-    payload: decodeEnvelopePayload(headers === envelope.headers ? envelope : { ...envelope, headers }),
-    headers,
-  };
+  return parseEventContent(envelope, envelope.headers, refuseField);
 }
 
 /**

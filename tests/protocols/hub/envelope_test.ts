@@ -35,7 +35,6 @@ Deno.test("an envelope has a type, an id and a payload", () => {
       ['{"type":["a"],"payload":1}', /needs a "type"/],
       ['{"type":"a","id":5,"payload":1}', /"id" takes a string/],
       ['{"type":"a"}', /needs a "payload"/],
-      ['{"type":"a","payload_base64":5}', /"payload_base64" takes a string/],
     ] as const
   ) {
     assert.throws(

@@ -87,3 +87,20 @@ Deno.test("the reason of a failed job is read in the charset of its request", as
   await (await fetch(`${served.url}/work/g/${taken.headers.get("ollie-job")}/fail`, request)).text();
   assert.equal((await served.bus.groups.job("g", id))?.reason, "Tür");
 });
+
+Deno.test("a batch and a CloudEvent may have a byte order mark or a charset", async () => {
+  await using served = await ServedDirectory.start();
+  const cloudEvent = { specversion: "1.0", id: "1", source: "/", type: "a", datacontenttype: LATIN1, data: "Tür" };
+  const bodies = {
+    "application/x-ndjson": JSON.stringify({ topic: "a", payload: "Tür" }),
+    "application/cloudevents+json": JSON.stringify(cloudEvent),
+  };
+  for (const [type, json] of Object.entries(bodies)) {
+    for (const [charset, body] of Object.entries({ "utf-8": `\ufeff${json}`, latin1: toLatin1(json) })) {
+      const request = { method: "POST", body, ...declareType(`${type}; charset=${charset}`) };
+      await (await fetch(`${served.url}/pub`, request)).text();
+    }
+  }
+  const texts = await Array.fromAsync(served.bus.subscribe("a", STORED), (event) => event.text());
+  assert.deepEqual(texts, Array(4).fill("Tür"));
+});

@@ -47,7 +47,8 @@ Deno.test("a client that asks for via receives it with stored and live events, a
 
   for (const wrong of [[], "x", ["x"], Array(65).fill(via[0])]) {
     const { reason, refused } = await publish("wrong", { via: wrong }) as { reason: string; refused?: boolean };
-    assert.deepEqual([reason, refused], ['"via" takes a list of identities of buses, 64 at most', true]);
+    assert.match(reason, /^"via" takes a list of identities of buses, 64 at most, not /);
+    assert.equal(refused, true);
   }
   await plain.say({ type: "__subscribe", payload: { topic: "m", via: 1 } });
   // The stored events come first.

@@ -116,7 +116,7 @@ Deno.test("a habit that does not work gets an error with the right spelling", as
 Deno.test("ollie events ends the line of an event that is too long for memory", async () => {
   using directory = temporaryDirectory();
   const long = "x".repeat(MAX_PAYLOAD_BYTES + 1);
-  for (const stdin of [long, `${long}\n`]) await ollie(["pub", directory.path], { stdin });
+  for (const stdin of [long, `${long}\n`]) await ollie(["pub", "--max-payload", "11M", directory.path], { stdin });
   assert(await succeed("events", directory.path) === `${long}\n${long}\n`);
 });
 

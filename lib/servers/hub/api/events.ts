@@ -4,15 +4,13 @@
  * @module
  */
 import type { DelayedEvent } from "../../../core/bus/delayed.ts";
-import { isIdempotencyKey, MAX_KEY_CHARACTERS } from "../../../core/bus/publish/options.ts";
-import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/headers.ts";
+import type { FieldName } from "../../../core/bus/publish/fields.ts";
+import { MAX_KEY_CHARACTERS } from "../../../core/bus/publish/options.ts";
+import { MAX_PRIORITY, PRIORITY_RANGE } from "../../../core/event/headers.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { ERROR_CODES } from "../../../platform/errors/bus_error.ts";
-import { parseDuration } from "../../../platform/time/duration.ts";
-import { parseDue } from "../../../platform/time/parse.ts";
 import { DELAYED_KINDS, type DelayedPage, type DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
-import { restorePlusSigns } from "../../http/event_message.ts";
 import { DEFAULT_PAGE_EVENTS, MAX_PAGE_EVENTS } from "../../shared/history.ts";
 import type { Operation } from "./operation.ts";
 import {
@@ -22,7 +20,6 @@ import {
   createEnumParameter,
   createIntegerParameter,
   createList,
-  createParsedParameter,
   defineModel,
   describe,
   describeOptional,
@@ -64,7 +61,7 @@ export const EVENT_FIELDS = {
       "`null` for bytes that are not text.",
     { n: 5 },
   ),
-  payload_text: describeOptional(v.string(), "With `payload=text`: the payload, if it is UTF-8."),
+  payload_text: describeOptional(v.string(), "With `payload=text`: the payload, if it is text."),
   payload_base64: describeOptional(v.string(), "The payload in base64, unless another field has each of its bytes."),
   headers: describeOptional(v.record(v.string(), v.string()), "The headers of the event, with names in lower case."),
   original_time: describeOptional(TIME, "If the event is a copy, the time of its original."),
@@ -89,7 +86,7 @@ const CLOUD_EVENT = defineModel("CloudEvent", "A [CloudEvent](https://cloudevent
   ...REQUIRED_ATTRIBUTES.entries,
   datacontenttype: describeOptional(v.nullable(v.string()), "The media type of the payload.", "application/json"),
   data: describeOptional(v.unknown(), "The payload: a JSON value, or a string if its type is not JSON.", { n: 5 }),
-  data_base64: describeOptional(v.string(), "The payload in base64, in place of `data`."),
+  data_base64: describeOptional(v.nullable(v.string()), "The payload in base64, in place of `data`."),
   ollietopic: describeOptional(v.string(), "In a response: the topic, if it is not the type."),
   ollieposition: POSITION,
 });
@@ -178,6 +175,10 @@ const KEY_EXPECTED = `1 to ${MAX_KEY_CHARACTERS} characters; send a text that no
 const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0. ` +
   "For more, a restricted token needs `priority=N`.";
 
+const TTL_MS_DESCRIPTION = "The same as `ttl`, in milliseconds.";
+
+const RETAIN_DESCRIPTION = "`true` keeps the event as the current value of its topic.";
+
 const JSON_CONTENT = { "application/json": describe(v.unknown(), "Any JSON.", { n: 5 }) };
 
 /** `POST /pub/TOPIC`. */
@@ -189,33 +190,27 @@ export const PUBLISH = {
   summary: "Publish an event",
   description: "The event keeps the headers `Content-Type`, `Traceparent`, `Tracestate` and `CE-*`, and each " +
     "`Ollie-Header-NAME` as `NAME`. It does not keep the content types that `curl -d` and `fetch` add by " +
-    "themselves, except that of `fetch` for a text that looks like JSON. A webhook keeps more headers.\n\n" +
+    "themselves, except that of `fetch` for a text that looks like JSON. A webhook keeps more headers. Other query " +
+    "parameters become the header `query`, without credentials.\n\n" +
     "In an outage, the request waits up to 30 seconds for the bus. After the error `unknown-outcome`, the event may " +
     "be stored. So send an `Idempotency-Key` if you will retry.",
   security: "publisher",
   params: TOPIC_PATH,
-  // The sender of a webhook may add parameters of its own.
-  query: v.object({
+  // `fields.ts` parses the values. The sender of a webhook may add parameters of its own.
+  query: v.looseObject({
     due: describeOptional(
-      createParsedParameter({
-        expected: "a time, or a length of time such as 10m",
-        parse: (text) => parseDue(restorePlusSigns(text)),
-      }),
+      WORD,
       "Publishes the event later: after a duration such as `10m`, or at a time such as `2099-12-01T08:00Z`.",
     ),
     cron: describeOptional(v.string(), "Publishes the event at each time of a cron expression, such as `0 3 * * *`."),
     tz: describeOptional(WORD, "The IANA time zone of `cron`, such as `Europe/Berlin`."),
     ttl: describeOptional(
-      createParsedParameter({
-        expected: "a length of time such as 30s",
-        parse: (text) => parseDuration(text)?.milliseconds,
-      }),
+      v.string(),
       "Lets the event expire after a duration such as `30s`, counted from when it is due.",
     ),
-    priority: describeOptional(
-      createParsedParameter({ expected: PRIORITY_RANGE, parse: parsePriority }),
-      PRIORITY_DESCRIPTION,
-    ),
+    ttl_ms: describeOptional(v.string(), TTL_MS_DESCRIPTION),
+    priority: describeOptional(v.string(), PRIORITY_DESCRIPTION),
+    retain: describeOptional(v.string(), RETAIN_DESCRIPTION),
   }),
   headers: v.object({
     "Idempotency-Key": describeOptional(
@@ -260,37 +255,29 @@ export const MAX_BATCH_EVENTS = 10_000;
 /** Maximum size of a batch, as a multiple of that of an event. JSON takes up to six bytes for one of a payload. */
 export const BATCH_SIZE_FACTOR = 8;
 
-const IGNORED = describeOptional(v.unknown(), "Ignored, so that a line of a stream can be posted as it is.");
+const LINE_OPTIONS = {
+  headers: describeOptional(v.record(v.string(), v.string()), "The headers of the event."),
+  key: describeOptional(v.string(), "The `Idempotency-Key` of this event."),
+  ...PUBLISH.query.entries,
+  ttl_ms: describeOptional(v.pipe(v.number(), v.minValue(0)), TTL_MS_DESCRIPTION),
+  priority: describeOptional(
+    v.pipe(v.number(), v.integer(), v.minValue(-MAX_PRIORITY), v.maxValue(MAX_PRIORITY)),
+    PRIORITY_DESCRIPTION,
+  ),
+  retain: describeOptional(v.boolean(), RETAIN_DESCRIPTION),
+  time: describeOptional(v.string(), "When the event happened. It counts only from a client that may be a link."),
+  original_time: describeOptional(v.string(), "The same as `time`, which it overrides."),
+} satisfies Record<Exclude<FieldName, "producer" | "copy" | "via">, v.GenericSchema>;
 
-/** A line of a batch. It is strict, since a misspelled `key` would silently allow duplicates. */
-export const BATCH_LINE = v.pipe(
-  v.strictObject({
-    topic: EVENT_HEAD.topic,
-    payload: describeOptional(v.unknown(), "The payload as any JSON value.", { n: 5 }),
-    payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
-    payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
-    headers: describeOptional(v.record(v.string(), v.string(), "an object of texts"), "The headers of the event."),
-    key: describeOptional(
-      createParsedParameter({ expected: KEY_EXPECTED, parse: (id) => isIdempotencyKey(id) ? id : undefined }),
-      "The `Idempotency-Key` of this event.",
-    ),
-    ...PUBLISH.query.entries,
-    priority: describeOptional(
-      v.pipe(
-        v.number(PRIORITY_RANGE),
-        v.integer(PRIORITY_RANGE),
-        v.minValue(-MAX_PRIORITY, PRIORITY_RANGE),
-        v.maxValue(MAX_PRIORITY, PRIORITY_RANGE),
-      ),
-      PRIORITY_DESCRIPTION,
-    ),
-    id: IGNORED,
-    time: IGNORED,
-    original_time: IGNORED,
-    position: IGNORED,
-  }),
-  v.metadata({ ref: "BatchLine", description: "An event to publish. It needs one of the fields for a payload." }),
-);
+/** Describes a line of a batch, without the fields that only Ollie's own clients need. `json_line.ts` parses it. */
+const BATCH_LINE = defineModel("BatchLine", "An event to publish. It needs one of the fields for a payload.", {
+  topic: EVENT_HEAD.topic,
+  payload: describeOptional(v.unknown(), "The payload as any JSON value.", { n: 5 }),
+  payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
+  payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
+  ...LINE_OPTIONS,
+  id: describeOptional(v.unknown(), "Marks a line of a stream, which becomes a new event: its times are ignored."),
+});
 
 const LINE_ERROR = defineModel("LineError", "Reports a line of a batch that has failed.", {
   error: describe(v.string(), "The reason."),

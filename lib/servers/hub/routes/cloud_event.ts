@@ -7,12 +7,12 @@
  * @module
  */
 import type { RawBus } from "../../../core/bus/bus.ts";
+import { readText } from "../../../core/event/charset.ts";
 import { type EventHeaders, isJsonMediaType, type RawEvent, readPayload } from "../../../core/event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { encodeBase64, parseBase64 } from "../../../platform/encoding/base64.ts";
-import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { isPortableJson, minifyJson, parsePlainJson, visitRawFields } from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -32,17 +32,14 @@ export interface CloudEventParts {
 /** The fields that are not attributes with a header `ce-NAME`. */
 const DATA_FIELDS = ["data", "data_base64", "datacontenttype"];
 
-/** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
-const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
-
 /**
  * Parses a CloudEvent.
  *
- * @param body JSON in UTF-8
+ * @param bodyType the `Content-Type` of the body, which may name its charset
  * @throws {HttpError} If the body is not a CloudEvent 1.0.
  */
-export function parseCloudEvent(body: Uint8Array): CloudEventParts {
-  const json = parseJsonBody(body);
+export function parseCloudEvent(body: Uint8Array, bodyType = ""): CloudEventParts {
+  const json = parseJsonBody(body, bodyType);
   const { value: decoded } = json;
   if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
     throw invalidCloudEventError("it is not an object; send one event in a request");
@@ -86,8 +83,8 @@ function invalidCloudEventError(reason: string): HttpError {
   return new HttpError(400, `this is not a CloudEvent: ${reason}`);
 }
 
-function parseJsonBody(body: Uint8Array): { readonly value: unknown; readonly text: string } {
-  const text = tryDecodeText(body);
+function parseJsonBody(body: Uint8Array, type: string): { readonly value: unknown; readonly text: string } {
+  const text = readText(body, { "content-type": type })?.replace(/^\ufeff/, "");
   if (text === undefined) throw invalidCloudEventError("it is not UTF-8");
   try {
     return { value: parsePlainJson(text), text };
@@ -114,8 +111,7 @@ function serializeData(data: unknown, json: string | undefined, type = "applicat
   if (typeof data !== "string") {
     throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
   }
-  if (!NON_UTF8_CHARSET.test(type)) return data;
-  throw invalidCloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
+  return data;
 }
 
 /**
@@ -151,14 +147,14 @@ function formatDataFields(payload: Uint8Array, declaredType: string | undefined)
   const formatTypeField = (type: string | undefined) =>
     type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
   if (payload.length === 0) return formatTypeField(declaredType);
-  const readable = readPayload(payload);
+  const readable = readPayload(payload, { "content-type": declaredType ?? "" });
   const type = declaredType ?? detectContentType(payload, readable);
   if (readable !== undefined && type !== undefined) {
     if (isJsonMediaType(type)) {
       if (readable.json !== undefined && isPortableJson(readable.text)) {
         return `${formatTypeField(type)},"data":${toSingleLineJson(readable.text)}`;
       }
-    } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeField(type)},"data":${JSON.stringify(readable.text)}`;
+    } else return `${formatTypeField(type)},"data":${JSON.stringify(readable.text)}`;
   }
   return `${formatTypeField(declaredType)},"data_base64":"${encodeBase64(payload)}"`;
 }

@@ -11,7 +11,7 @@ import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { limitDeduplication } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { adaptTextMark, type EventHeaders, markText, TEXT_MARK } from "../../../core/event/event.ts";
-import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers.ts";
+import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -19,9 +19,10 @@ import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts
 import type { Visitor } from "../../auth/visitor.ts";
 import { readDeliveryId, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
-import { CLOUD_EVENT_TYPE, PUBLISH } from "../api/events.ts";
+import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
+import { OPTION_NAMES, parseQueryOptions } from "./publish_query.ts";
 import { extractQuery, extractWebhookHeaders, hasWebhookHeader, QUERY_HEADER } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
 
@@ -39,9 +40,6 @@ export interface ReadPublishOptions extends BodyLimits {
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in an idempotency key. */
 const MAX_DELIVERY_ID_LENGTH = 256;
 
-/** The query parameters that the hub reads. */
-const OPTION_NAMES = Object.keys(PUBLISH.query.entries);
-
 /**
  * Reads a request to publish an event.
  *
@@ -55,7 +53,11 @@ export async function readPublishRequest(
   options: ReadPublishOptions,
 ): Promise<BatchEvent> {
   const { visitor, capabilities } = options;
-  const { due, cron, tz, ttl, priority } = query;
+  const urlToken = readUrlToken(request);
+  // Deno sorts the headers for each pass over them.
+  const fields = [...request.headers];
+  const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
+  const { headers: optionHeaders, ...timing } = parseQueryOptions(query, isWebhook);
   // Refuse at once a topic that no signature would allow.
   if (params !== undefined) visitor.checkPublish(params, true);
   const contentType = request.headers.get("content-type") ?? "";
@@ -65,10 +67,6 @@ export async function readPublishRequest(
     await visitor.refresh();
     verifiedScheme = await visitor.verifySignature(request.headers, sent);
   });
-  const urlToken = readUrlToken(request);
-  // Deno sorts the headers for each pass over them.
-  const fields = [...request.headers];
-  const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
   // On a hub without tokens, `?token=any` is not a secret, and a value such as "Germany" must stay.
   const token = visitor.name === undefined ? undefined : urlToken || readHeaderToken(request);
   // A webhook also keeps the options, since its sender may have its own meaning for such a name, or sign the URL.
@@ -77,7 +75,7 @@ export async function readPublishRequest(
     ? extractWebhookHeaders(fields, sentQuery, token, verifiedScheme !== undefined)
     : { ...toEventHeaders(fields), ...sentQuery !== "" && { [QUERY_HEADER]: sentQuery } };
   const { payload, headers } = isStructured
-    ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
+    ? mergeCloudEventHeaders(sent, parseCloudEvent(body, contentType))
     : { payload: body, headers: sent };
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
@@ -86,16 +84,16 @@ export async function readPublishRequest(
   const deliveryKey = deliveryId && await computeDeliveryKey(deliveryId, identifyingQuery, body);
   const deduplication = deliveryKey === undefined
     ? { key: idempotencyKey }
-    : toDeduplicationOptions(resolvedTopic, deliveryKey, due !== undefined);
-  const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
+    : toDeduplicationOptions(resolvedTopic, deliveryKey, timing.due !== undefined);
+  const recurrence = resolveRecurrence(resolvedTopic, timing);
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
     throw new HttpError(400, "cannot publish a webhook on a schedule: each delivery is published once; remove cron=");
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
-  const validHeaders = normalizeHeaders(resolvedTopic, addPriorityHeader(resolvedTopic, { headers: marked, priority }));
+  const validHeaders = normalizeHeaders(resolvedTopic, { ...marked, ...optionHeaders });
   const content = adaptTextMark({ payload, headers: validHeaders }, capabilities);
-  const requested = { headers: content.headers, ...deduplication, ...recurrence, due, ttlMs: ttl };
+  const requested = { headers: content.headers, ...deduplication, ...timing, ...recurrence };
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, capabilities) : requested;
   await visitor.refresh();

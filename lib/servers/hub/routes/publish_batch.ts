@@ -9,27 +9,27 @@
 import type { BatchEvent, Published, RawBus } from "../../../core/bus/bus.ts";
 import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
-import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
+import type { EventOptions } from "../../../core/bus/publish/fields.ts";
+import { decodeEventLines, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { limitProducer, selectStripe } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
-import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers.ts";
+import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../../platform/async/semaphore.ts";
-import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
-import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import { measureEvent } from "../../auth/visitor.ts";
 import { createUncachedResponse, toHttpError } from "../../http/app.ts";
 import { createTooLargeError, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
-import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
+import { BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
 import type { PublishInput, ReadPublishOptions } from "./publish.ts";
-import * as v from "../api/valibot.ts";
+import { parseQueryOptions } from "./publish_query.ts";
 
 /** Maximum bytes of a payload that shares a batch. A full batch then has a mebibyte at most. */
 const MAX_SHARED_BYTES = 4096;
@@ -45,11 +45,6 @@ export interface BatchOptions extends ReadPublishOptions {
   /** Receives the reason of the line that decides the status. */
   readonly onRefused: ((reason: string) => void) | undefined;
 }
-
-/** The options that a line inherits from its request. */
-type LineDefaults = Pick<BatchLine, "headers" | "key" | "due" | "cron" | "tz" | "ttl" | "priority">;
-
-type BatchLine = v.InferOutput<typeof BATCH_LINE>;
 
 /** Whether a request to `/pub` is a batch. With `CE-Type`, the same body is the data of one CloudEvent. */
 export function isBatch({ headers }: Request): boolean {
@@ -68,10 +63,12 @@ export async function publishBatch(
   { query, headers: { "Idempotency-Key": key } }: PublishInput,
   options: BatchOptions,
 ): Promise<Response> {
-  const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
-  const defaults = { ...query, headers, key };
+  const requested = parseQueryOptions(query);
+  const sentHeaders = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
+  const headers = { ...sentHeaders, ...requested.headers };
+  const defaults = { ...requested, headers, key };
   const body = await readBatchBody(request, options);
-  const lines = splitLines(body);
+  const lines = splitLines(body, request.headers.get("content-type") ?? "");
   const inheritedBytes = measureEvent({ payload: "", options: { headers, key } });
   options.visitor.chargeRate(lines.length, body.length + lines.length * inheritedBytes);
   const bytes = body.length + lines.length * EVENT_OVERHEAD_BYTES;
@@ -80,13 +77,13 @@ export async function publishBatch(
 
 async function publishLines(
   lines: readonly string[],
-  defaults: LineDefaults,
+  defaults: EventOptions,
   options: BatchOptions,
 ): Promise<Response> {
   const { key } = defaults;
   let worstFailure: HttpError | undefined;
   let answers = "";
-  const toFailure = (error: Error) => toHttpError(error, options.log);
+  const toFailure = (error: Error) => toHttpError(toReadFailure("the line", error), options.log);
   const batchSize = fitToWindow(MAX_BATCH_SIZE);
   for (let start = 0; start < lines.length; start += batchSize) {
     const group: (BatchEvent | HttpError)[] = [];
@@ -137,58 +134,40 @@ function createBatchLimitError(limit: string): HttpError {
 }
 
 /** Returns the lines that are not blank. */
-function splitLines(body: Uint8Array): string[] {
-  const text = tryDecodeUtf8(body);
-  if (text === undefined) {
-    throw new HttpError(400, "cannot read the batch: it is not UTF-8; put other bytes into payload_base64");
+function splitLines(body: Uint8Array, contentType: string): string[] {
+  let text: string;
+  try {
+    text = decodeEventLines(body, contentType);
+  } catch (error) {
+    throw toReadFailure("the batch", error);
   }
   const lines = Array.from(text.matchAll(/\S[^\n]*/g).take(MAX_BATCH_EVENTS + 1), ([line]) => line);
   if (lines.length > MAX_BATCH_EVENTS) throw createBatchLimitError(`${MAX_BATCH_EVENTS} events`);
   return lines;
 }
 
-async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<BatchEvent> {
-  try {
-    const fields = parseFields(line);
-    const { topic, key, due, cron, tz, ttl } = { ...defaults, ...fields };
-    checkTopic(topic);
-    const declared = normalizeHeaders(topic, {
-      ...addPriorityHeader(topic, defaults),
-      ...addPriorityHeader(topic, fields),
-    });
-    const { payload: content, headers } = adaptTextMark(
-      extractLineContent(line, fields, declared),
-      options.capabilities,
-    );
-    const payload = toPayloadBytes(topic, content);
-    if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
-    const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
-    if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-    return { topic, payload, options: { headers, key, ...recurrence, due, ttlMs: ttl } };
-  } catch (error) {
-    if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
-    throw new HttpError(400, `cannot read the line: ${error.message}`);
-  }
+async function readLine(line: string, defaults: EventOptions, options: BatchOptions): Promise<BatchEvent> {
+  const { capabilities, maxBytes } = options;
+  // A client may post the lines of a stream back to the same bus.
+  const { topic, payload: sent, ...requested } = parseEventLine(line, { defaults, republishes: true });
+  checkTopic(topic);
+  const content = adaptTextMark({ payload: sent, headers: requested.headers }, capabilities);
+  const payload = toPayloadBytes(topic, content.payload);
+  if (payload.length > maxBytes) throw createTooLargeError(maxBytes);
+  const recurrence = resolveRecurrence(topic, requested);
+  if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
+  const headers = normalizeHeaders(topic, content.headers);
+  const producer = limitProducer(topic, requested, capabilities);
+  return {
+    topic,
+    payload,
+    options: { ...requested, ...recurrence, headers, producer: producer && selectStripe(producer) },
+  };
 }
 
-function parseFields(line: string): BatchLine {
-  const json = parsePlainJson(line);
-  const result = v.safeParse(BATCH_LINE, json, { abortEarly: true });
-  if (!result.success) throw new EventLineError(formatIssue(result.issues[0]));
-  // Valibot takes an array for a record, and drops names such as `prototype`. `normalizeHeaders` checks their values.
-  const { headers } = json as Pick<BatchLine, "headers">;
-  if (Array.isArray(headers)) throw new EventLineError("headers takes an object of texts");
-  return { ...result.output, headers };
-}
-
-function formatIssue(issue: v.GenericIssue): string {
-  const name = v.getDotPath(issue);
-  if (name === null) return 'it is not an object; write {"topic": ..., "payload": ...}';
-  if (issue.input === undefined) return `${name} is missing`;
-  if (issue.expected === "never") {
-    return `${name} is unknown; the options are headers, key, due, cron, tz, ttl, priority`;
-  }
-  return `${name} takes ${issue.type === "string" ? "a text" : issue.message}`;
+/** Returns the error for a client, if a part of its request is not an event. */
+function toReadFailure<Failure>(part: string, error: Failure): Failure | HttpError {
+  return error instanceof EventLineError ? new HttpError(400, `cannot read ${part}: ${error.message}`) : error;
 }
 
 function formatAnswer(result: Published | HttpError): string {

@@ -7,7 +7,7 @@
 import type { RawBus } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import type { SeriesEvent } from "../../../core/bus/publish/batch.ts";
-import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { decodeEventLines, EventLineError, isBlankLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { limitProducer } from "../../../core/bus/publish/options.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
@@ -20,21 +20,23 @@ import { Errno, NinepError } from "../../../protocols/ninep/error.ts";
 
 /** The format of the lines of a file. Its functions throw the error for the client. */
 export interface LineFormat {
-  /** Parses and checks a complete line. */
-  parse(line: Uint8Array): SeriesEvent;
+  /** Parses and checks a complete line. Returns `undefined` for a line that the format skips. */
+  parse(line: Uint8Array): SeriesEvent | undefined;
   /** Creates the check of one incomplete line. After each write, the check receives all bytes of the line so far. */
   createStartCheck(): (start: Uint8Array) => void;
 }
 
-const [SPACE, QUOTE, BACKSLASH, OPEN_BRACE, CLOSE_BRACE] = new TextEncoder().encode(' "\\{}');
+const [SPACE, QUOTE, BACKSLASH, OPEN_BRACE, CLOSE_BRACE, CARRIAGE_RETURN] = new TextEncoder().encode(' "\\{}\r');
 
 /** The lines of `pub`: the topic, a space and the payload. */
 export const TEXT_LINES: LineFormat = {
   parse: parseTextLine,
-  createStartCheck: () => (start) => void (start.includes(SPACE) ? parseTextLine(start) : checkTopicStart(start)),
+  createStartCheck: () => (start) =>
+    void (start.includes(SPACE) || start.at(-1) === CARRIAGE_RETURN ? parseTextLine(start) : checkTopicStart(start)),
 };
 
-function parseTextLine(line: Uint8Array): SeriesEvent {
+function parseTextLine(bytes: Uint8Array): SeriesEvent {
+  const line = bytes.at(-1) === CARRIAGE_RETURN ? bytes.subarray(0, -1) : bytes;
   const space = line.indexOf(SPACE);
   const end = space < 0 ? line.length : space;
   return checkEvent({ topic: decodeClientText(line.subarray(0, end), "the topic"), payload: line.subarray(end + 1) });
@@ -55,7 +57,7 @@ function checkTopicStart(bytes: Uint8Array): void {
 
 /** Returns the format of `pub.json` for a bus. */
 export function createJsonLines(bus: Pick<RawBus, "capabilities">): LineFormat {
-  const parse = (line: Uint8Array) => checkEvent(parseJsonLine(line, bus.capabilities));
+  const parse = (line: Uint8Array) => isBlankLine(line) ? undefined : checkEvent(parseJsonLine(line, bus.capabilities));
   return { parse, createStartCheck: () => createJsonStartCheck(parse) };
 }
 
@@ -95,7 +97,7 @@ function createJsonStartCheck(parse: LineFormat["parse"]): (start: Uint8Array) =
  */
 export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): SeriesEvent {
   try {
-    const event = parseEventLine(decodeClientText(line, "the line"));
+    const event = parseEventLine(decodeEventLines(line));
     return {
       ...event,
       ...adaptTextMark(event, capabilities),

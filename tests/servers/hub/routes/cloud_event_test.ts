@@ -149,10 +149,12 @@ Deno.test("the data of a CloudEvent is JSON, text or bytes, as its type says", (
   assert.deepEqual(formatted("1", "application/a+json; b=c"), { datacontenttype: "application/a+json; b=c", data: 1 });
   assert.deepEqual(formatted("{", "application/json"), { datacontenttype: "application/json", data_base64: "ew==" });
   assert.deepEqual(formatted(Uint8Array.of(255)), { data_base64: "/w==" });
-  assert.deepEqual(formatted("a", "text/plain; charset=latin1"), {
+  assert.deepEqual(formatted(Uint8Array.of(0xfc), "text/plain; charset=latin1"), {
     datacontenttype: "text/plain; charset=latin1",
-    data_base64: "YQ==",
+    data: "ü",
   });
+  assert.deepEqual(formatted("\ufeff1"), { datacontenttype: "application/json", data: 1 });
+  assert.deepEqual(formatted("\ufeff1", "text/plain"), { datacontenttype: "text/plain", data: "\ufeff1" });
   assert.deepEqual(formatted(""), {});
 });
 

@@ -58,7 +58,7 @@ Deno.test("a wrong line gets an error in its place, and the others are published
     { ...event, due: "soon" },
     { ...event, cron: "often" },
     { ...event, idempotency_key: "misspelled" },
-    { ...event, via: ["0".repeat(32)] },
+    { ...event, via: ["a"] },
   ];
   const lines = [event, "\r", ...wrong, '{"topic":"a","payload":1.10}\r', ""];
   const { status, answers, codes } = await postLines(served, lines);

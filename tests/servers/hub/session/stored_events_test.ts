@@ -275,11 +275,11 @@ Deno.test("a hub sends and receives headers", async () => {
     { type: "a", id: "", payload: "red", headers },
     { type: "a", id: "", payload: "blue" },
   ]);
-  for (const wrong of [[], "x", null, { "A": "upper case" }, { a: 1 }, { a: "\n" }, { a: "x".repeat(9000) }]) {
+  for (const wrong of [[], "x", null, { "a b": "c" }, { a: 1 }, { a: "\n" }, { a: "x".repeat(9000) }]) {
     await peer.say({ type: "a", payload: "red", headers: wrong });
     assert.match(
       (await peer.hear()).payload.reason,
-      /^"headers" takes an object with a text for each name in lower case/,
+      /^"headers" (takes an object with a text for each name|are invalid: )/,
     );
   }
 });

@@ -97,13 +97,12 @@ Deno.test("JSON lines are published on a server, too", async () => {
 Deno.test("ollie pub --json names a line that is not an event, and publishes those before it", async () => {
   using directory = temporaryDirectory();
   const good = '{"topic":"n","payload":1}\n';
-  const expected = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
+  const expected = 'an event is {"topic": ..., "payload": ...}';
   for (
     const [line, reason] of [
-      ["nonsense", `this is not JSON, or too complex: ${expected}`],
-      ["", `this is not JSON, or too complex: ${expected}`],
-      ["[1]", `the topic is missing: ${expected}`],
-      ['{"topic":"n"}', `the payload is missing: ${expected}`],
+      ["5", `this is not an object: ${expected}`],
+      ['{"payload":1}', `the topic is missing: ${expected}`],
+      ['{"topic":"n"}', "payload is missing; write any JSON value, or payload_base64 for bytes"],
       ['{"topic":"n","payload":1,"time":1}', "time takes a time such as 2026-12-01T08:00:00Z, not 1"],
       [
         '{"topic":"a.*","payload":1}',
@@ -123,7 +122,8 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
   const first = await callOllie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });
   assert.deepEqual([first.code, first.stderr], [
     1,
-    "ollie pub: line 1: the line is not UTF-8: put a binary payload into payload_base64; nothing was published\n",
+    "ollie pub: line 1: this is not UTF-8: convert the text, as iconv -f UTF-16 -t UTF-8 does, " +
+    "or put binary data into payload_base64; nothing was published\n",
   ]);
   assert(!exists(bus));
 });

@@ -25,7 +25,7 @@ Deno.test("JSON with millions of parts is refused before it is parsed", () => {
     for (const part of ["[],", '"",', '"\\"",']) {
       for (const end of ["1]}", "1]x"]) {
         const line = `{"topic":"a","payload":[${part.repeat(1_100_000)}${end}`;
-        assert.throws(() => parse(line), { message: /^this is not JSON, or too complex: /, errno: 22 });
+        assert.throws(() => parse(line), { message: /^this is not JSON that can be read /, errno: 22 });
       }
     }
     assert.equal(parsed, 0);

@@ -1,0 +1,221 @@
+/**
+ * The fields with which a client publishes an event. A line of JSON, an envelope and the query of a URL all use these
+ * names and values, so the same fields give the same event, or the same refusal.
+ *
+ * @module
+ */
+import { parseBase64 } from "../../../platform/encoding/base64.ts";
+import { isRecord } from "../../../platform/runtime/options.ts";
+import { parseDuration } from "../../../platform/time/duration.ts";
+import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
+import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../event/event.ts";
+import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HEADER } from "../../event/headers.ts";
+import type { RawPublishOptions } from "../bus.ts";
+import { isVia, MAX_HOPS } from "../identity.ts";
+import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS, PRODUCER_EXPECTED } from "./options.ts";
+
+/** Maximum characters of a wrong value that an error repeats. */
+const MAX_QUOTED_LENGTH = 100;
+
+/** The options that the fields of an event set. Its priority and its retention are among the headers. */
+export type EventOptions = Pick<
+  RawPublishOptions,
+  "headers" | "key" | "producer" | "due" | "cron" | "timeZone" | "ttlMs" | "time" | "copy" | "via"
+>;
+
+const NO_OPTIONS: EventOptions = {};
+
+/** Throws the interface's error for a field. `problem` follows the name, as in `takes true or false`. */
+export type RefuseField = (name: string, problem: string) => never;
+
+/** The value of each field, once it is parsed. */
+interface FieldValues extends Required<Pick<EventOptions, "key" | "producer" | "due" | "cron" | "time" | "via">> {
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly tz: string;
+  readonly ttl: number;
+  readonly ttl_ms: number;
+  readonly priority: number;
+  readonly retain: boolean;
+  readonly original_time: string;
+  readonly copy: boolean;
+}
+
+/** The name of a field, besides those for the topic and the payload. */
+export type FieldName = keyof FieldValues;
+
+/** The valid values of a field. */
+interface Syntax<Value> {
+  /** Describes them, for an error. */
+  readonly expected: string;
+  /** Parses a JSON value, or the text of a query parameter. Returns `undefined` if it is invalid. */
+  parse(value: unknown): Value | undefined;
+}
+
+function createTextSyntax<Value>(expected: string, parse: (text: string) => Value | undefined): Syntax<Value> {
+  return { expected, parse: (value) => typeof value === "string" ? parse(value) : undefined };
+}
+
+/** Returns the syntax of a number or a Boolean, which may also be written as a text. */
+function createScalarSyntax<Value>(expected: string, parse: (text: string) => Value | undefined): Syntax<Value> {
+  return { expected, parse: (value) => typeof value === "object" ? undefined : parse(String(value)) };
+}
+
+function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[Name]> } {
+  const time = createTextSyntax("a time such as 2026-12-01T08:00:00Z", normalizeTime);
+  const flag = createScalarSyntax("true or false", (text) => /^(true|false)$/.test(text) ? text === "true" : undefined);
+  return {
+    headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
+    key: {
+      expected: `a text of 1 to ${MAX_KEY_CHARACTERS} characters`,
+      parse: (value) => isIdempotencyKey(value) ? value : undefined,
+    },
+    producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
+    due: createTextSyntax("a time, or a length of time such as 10m", parseDue),
+    cron: createTextSyntax('a text such as "0 3 * * *"', String),
+    tz: createTextSyntax('a text such as "Europe/Berlin"', String),
+    ttl: createTextSyntax('a length of time such as "30s"', (text) => parseDuration(text)?.milliseconds),
+    ttl_ms: createScalarSyntax("a number of milliseconds", (text) => /^\d/.test(text) ? parseNumber(text) : undefined),
+    priority: createScalarSyntax(PRIORITY_RANGE, parsePriority),
+    retain: flag,
+    time,
+    original_time: time,
+    copy: flag,
+    via: {
+      expected: `a list of identities of buses, ${MAX_HOPS} at most`,
+      parse: (value) => isVia(value) ? value : undefined,
+    },
+  };
+}
+
+function parseNumber(text: string): number | undefined {
+  return Number.isFinite(Number(text)) ? Number(text) : undefined;
+}
+
+// The annotation lets the bundle of a client leave out the table.
+const FIELDS = /* @__PURE__ */ createFieldTable();
+
+/**
+ * The names that people write in place of a field: those of the library's options, of `ollie pub`, and of other
+ * brokers. To ignore one would publish another event than its publisher means.
+ */
+const NEAR_MISSES: { readonly [Name in FieldName]?: RegExp } = {
+  due: /due|delay|(run|deliver|publish|send|scheduled?)[-_]?(at|in|after)$|at$|in$/,
+  ttl: /ttl|time[-_]?to[-_]?live|expir(?!es_in_ms$)/,
+  cron: /cron|schedule$/,
+  tz: /tz$|(time[-_]?)?zone$/,
+  key: /key$|idempoten|dedup/,
+  priority: /prio$|prior[it]/,
+  retain: /retain(ed)?$/,
+  headers: /headers?$/,
+  time: /time$/,
+  original_time: /original[-_]?time$/,
+};
+
+/** Joins the near misses, since a message can have a hundred thousand names. Each matches at the start, in any case. */
+function createNearMissPattern(): RegExp {
+  const groups = Object.entries(NEAR_MISSES).map(([name, { source }]) => `(?<${name}>${source})`);
+  return new RegExp(`^(?:${groups.join("|")})`, "i");
+}
+
+const NEAR_MISS_PATTERN = /* @__PURE__ */ createNearMissPattern();
+
+/** Returns the field that an unknown name probably means; `undefined` if it is not near any. */
+export function findIntendedField(name: string): FieldName | undefined {
+  const groups = NEAR_MISS_PATTERN.exec(name)?.groups;
+  return groups && Object.keys(groups).filter(isFieldName).find((field) => groups[field] !== undefined);
+}
+
+/**
+ * Parses the options of an event. Unknown fields are allowed, since an export or a job has fields of its own.
+ *
+ * @param ignored names that have another meaning on this interface, or in this message
+ * @returns only the options that the fields set
+ * @throws {Error} The interface's error, if a value is invalid or a name is a near miss.
+ */
+export function parseEventOptions(
+  fields: Readonly<Record<string, unknown>>,
+  refuse: RefuseField,
+  ignored: readonly string[],
+): EventOptions {
+  let values: Record<string, unknown> | undefined;
+  for (const name in fields) {
+    if (ignored.includes(name)) continue;
+    if (isFieldName(name)) {
+      const value = fields[name];
+      // A client may have a field `producer` for its own use.
+      if (name === "producer" && Object(value).sequence === undefined) continue;
+      const { expected, parse } = FIELDS[name];
+      (values ??= {})[name] = parse(value) ?? refuse(name, `takes ${expected}, not ${quoteValue(value)}`);
+    } else {
+      const intended = findIntendedField(name);
+      if (intended !== undefined) refuse(quoteValue(name).slice(1, -1), `is unknown; write ${describeField(intended)}`);
+    }
+  }
+  return values === undefined ? NO_OPTIONS : toEventOptions(values, refuse);
+}
+
+function isFieldName(name: string): name is FieldName {
+  return Object.hasOwn(FIELDS, name);
+}
+
+function describeField(name: FieldName): string {
+  return `${name}, which takes ${FIELDS[name].expected}`;
+}
+
+function quoteValue(value: unknown): string {
+  return JSON.stringify(typeof value === "string" ? value.slice(0, MAX_QUOTED_LENGTH) : value)
+    .slice(0, MAX_QUOTED_LENGTH + '""'.length).toWellFormed();
+}
+
+function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): EventOptions {
+  const { key, producer, due, cron, tz, ttl, ttl_ms, priority, retain, time, original_time, copy, via } = values;
+  if (ttl !== undefined && ttl_ms !== undefined) refuse("ttl_ms", "does not go with ttl; write one of them");
+  let headers = values.headers && checkHeaders(values.headers, (reason) => refuse("headers", `are invalid: ${reason}`));
+  if (priority !== undefined) headers = { ...headers, [PRIORITY_HEADER]: `${priority}` };
+  if (retain) headers = { ...headers, [RETAIN_HEADER]: "true" };
+  // Most events have few options, and spreading them all costs a tenth of the time of an envelope.
+  const options: { -readonly [Name in keyof EventOptions]: EventOptions[Name] } = {};
+  if (headers !== undefined) options.headers = headers;
+  if (key !== undefined) options.key = key;
+  if (producer !== undefined) options.producer = producer;
+  if (due !== undefined) options.due = due;
+  if (cron !== undefined) options.cron = cron;
+  if (tz !== undefined) options.timeZone = tz;
+  if ((ttl ?? ttl_ms) !== undefined) options.ttlMs = ttl ?? ttl_ms;
+  if ((original_time ?? time) !== undefined) options.time = original_time ?? time;
+  if (copy) options.copy = true;
+  if (via !== undefined) options.via = via;
+  return options;
+}
+
+/** The fields that can hold a payload. */
+export interface PayloadFields {
+  /** A JSON value, or a `JsonText`. */
+  readonly payload?: unknown;
+  readonly payload_text?: unknown;
+  readonly payload_base64?: unknown;
+}
+
+/**
+ * Parses the payload of an event: its `payload_base64`, else its `payload_text`, else its `payload`.
+ *
+ * @param headers the event's headers, which may declare the payload's type
+ * @returns the payload, and the headers with the text mark if `payload` needs it
+ * @throws {Error} The interface's error, if the payload is missing or malformed.
+ */
+export function parseEventContent(
+  { payload, payload_text, payload_base64 }: PayloadFields,
+  headers: EventHeaders | undefined,
+  refuse: RefuseField,
+): EventContent {
+  if (payload_base64 !== undefined) {
+    return { payload: parseBase64(payload_base64) ?? refuse("payload_base64", "is not base64"), headers };
+  }
+  if (payload_text !== undefined) {
+    if (typeof payload_text === "string") return { payload: payload_text, headers };
+    refuse("payload_text", `takes a text such as "1.10", not ${quoteValue(payload_text)}`);
+  }
+  if (payload === undefined) refuse("payload", "is missing; write any JSON value, or payload_base64 for bytes");
+  const marked = markText(payload, headers);
+  return { payload: jsonToPayload(payload, marked), headers: marked };
+}
