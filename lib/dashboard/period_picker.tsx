@@ -6,7 +6,7 @@
  */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parseEpochMs } from "../platform/time/clock.ts";
-import { normalizeTime } from "../platform/time/parse.ts";
+import { parseTime } from "../platform/time/parse.ts";
 import { LIVE_PERIOD, navigate, period } from "./events/view.ts";
 import type { Period } from "./events/view_hash.ts";
 import { formatFullTime } from "./format.ts";
@@ -72,7 +72,8 @@ function TimeField({ bound, time, label }: { bound: keyof Period; time: string; 
   useLayoutEffect(() => () => clearTimeout(timer.current), []);
   const apply = (text: string) => {
     // While a year is typed, the field has the years 2, 20 and 202.
-    const typed = normalizeTime(new Date(text).toJSON() ?? "");
+    const completeTime = text.startsWith("0") ? null : new Date(text).toJSON();
+    const typed = parseTime(completeTime ?? "", bound === "since" ? "start" : "end");
     setInvalid(typed === undefined);
     if (typed !== undefined) navigate({ [bound]: typedTime.current = typed });
   };
@@ -95,7 +96,7 @@ function TimeField({ bound, time, label }: { bound: keyof Period; time: string; 
       />
       <p id={`${bound}-reason`} class="row bad" role="status">
         {isInvalid &&
-          `Enter a complete time, from 1970 on. The ${label.toLowerCase()} is still ${formatFullTime(time)}.`}
+          `Enter a complete time. The ${label.toLowerCase()} is still ${formatFullTime(time)}.`}
       </p>
     </>
   );

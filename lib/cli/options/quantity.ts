@@ -22,18 +22,21 @@ export function parseCount(text: string, option: string): number {
   return count;
 }
 
-const UNIT_BYTES: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
+/** A whole number of bytes, or any number with a prefix. */
+const SIZE_PATTERN = /^(?:(\d+)(?: *B)?|(\d+(?:\.\d+)?|\.\d+) *([KMGT])(?:i?B)?)$/i;
 
 /**
  * Reads a number of bytes.
  *
- * @param text a size such as `65536`, `64K` or `1M`
- * @returns a whole number, at least 1
+ * @param text a size such as `65536`, `64K`, `10 MB` or `1.5GiB`. Each prefix is a power of 1024
+ * @returns a whole number, rounded down and at least 1
  * @throws {UsageError} If the text is not one.
  */
 export function parseBytes(text: string, option: string): number {
-  const [, digits, unit = ""] = /^(\d+)(?:([KMG])(?:i?B)?)?$/i.exec(text) ?? [];
-  const bytes = digits === undefined ? 0 : Number(digits) * UNIT_BYTES[unit.toUpperCase()];
+  const [, count, number, prefix] = SIZE_PATTERN.exec(text) ?? [];
+  const bytes = prefix === undefined
+    ? Number(count)
+    : Math.floor(Number(number) * 1024 ** ("KMGT".indexOf(prefix.toUpperCase()) + 1));
   if (!Number.isSafeInteger(bytes) || bytes < 1) {
     throw new UsageError(`${option} takes a number of bytes such as 65536, 64K or 1M, not ${JSON.stringify(text)}`);
   }

@@ -11,7 +11,7 @@
  */
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
-import { UNKNOWN_ZONE } from "../../platform/time/parse.ts";
+import { UNKNOWN_ZONE } from "../../platform/time/zone.ts";
 
 const LOCALTIME_PATH = "/etc/localtime";
 const ZONEINFO_DIRECTORY = "/usr/share/zoneinfo";

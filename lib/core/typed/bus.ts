@@ -146,7 +146,7 @@ export interface PublishOptions {
    * {@linkcode Bus.later} has the event. Some process must subscribe to the bus, work on it or serve it when it is due.
    */
   readonly delayMs?: number | undefined;
-  /** When to publish the event, as with `delayMs`. A string is ISO 8601; without a zone, it is the local time. */
+  /** When to publish the event, as with `delayMs`. A string is a time as for `ollie pub --at`. */
   readonly due?: Date | string | undefined;
   /**
    * A cron expression, such as `0 3 * * *`. The event is published at each of its times, until it is cancelled. Without
@@ -190,7 +190,7 @@ export interface SubscribeOptions {
    * - `"start"`: all.
    * - `{ after }`: those after the event with this id, or after this {@linkcode Subscription.position}.
    * - `{ last }`: the last so many. With `before`, it begins so many before the event with that id.
-   * - `{ since }`: those dated from this time on. ISO 8601; without a zone, it is the local time.
+   * - `{ since }`: those dated from this time on, written as for `ollie sub --since`.
    * - `"latest"`: the last one of each topic.
    * - `"retained"`: the last one of each topic that was published with `retain: true`.
    *

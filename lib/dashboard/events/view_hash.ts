@@ -7,7 +7,7 @@
 import { checkFilter, isLiteral } from "../../core/filter/filter.ts";
 import { JOB_STATES, type JobState } from "../../core/work/work.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { parseTime } from "../../platform/time/parse.ts";
+import { parseTime, restoreOffsetSign } from "../../platform/time/parse.ts";
 
 /** The period of the listed events: ISO 8601, UTC. For live events, both times are `undefined`. */
 export interface Period {
@@ -46,11 +46,12 @@ export function parseViewHash(hash: string): View {
     checkFilter(topic);
     return isLiteral(topic);
   });
+  const since = parseTime(restoreOffsetSign(parameters.get("since") ?? ""), "start");
   return {
     search: isTopic ? search : `${search} ${topic}`.trim(),
     topic: isTopic ? topic : undefined,
-    since: parseTime(parameters.get("since") ?? ""),
-    until: parseTime(parameters.get("until") ?? ""),
+    since,
+    until: parseTime(restoreOffsetSign(parameters.get("until") ?? ""), "end", since),
     event: parameters.get("event") || undefined,
     group: parameters.get("group") || undefined,
     state: JOB_STATES.find((state) => state === parameters.get("state")),

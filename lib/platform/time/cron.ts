@@ -9,22 +9,20 @@
  */
 import { errorMessage } from "../runtime/errors.ts";
 import type { Croner } from "./croner.ts";
+import { describeWrongZone, TimeZone } from "./zone.ts";
 
 /** The mode of `croner`. It excludes the year field, which would let a recurring event end by itself. */
 const CRON_MODE = "5-or-6-parts";
 
 const MAX_EXPRESSION_LENGTH = 500;
-const DAY_MS = 86_400_000;
 
 const SYNTAX_HINT = 'write MINUTE HOUR DAY MONTH WEEKDAY, such as "0 3 * * *" for 3 a.m. each day';
 
-/** The formats of the zones in use, by their names in lower case. Creating one takes longer than finding a time. */
-const offsetFormats = new Map<string, Intl.DateTimeFormat>();
-
 /** A cron expression in a time zone. All instants are in milliseconds since 1970. */
 export class CronSchedule {
+  /** The zone of its times. */
+  readonly zone: TimeZone;
   readonly #cron: Croner.Cron;
-  readonly #offsetFormat: Intl.DateTimeFormat;
   readonly #isInterval: boolean;
   readonly #expression: string;
   readonly #pattern: Croner.CronPattern;
@@ -32,24 +30,26 @@ export class CronSchedule {
   /** @throws {RangeError} If the expression or the zone is invalid, or the expression never occurs. */
   constructor(croner: typeof Croner, expression: string, timeZone: string) {
     this.#expression = expression;
-    this.#offsetFormat = getOffsetFormat(timeZone);
+    const zone = TimeZone.find(timeZone);
+    if (zone === undefined) throw new RangeError(describeWrongZone(timeZone));
+    this.zone = zone;
     this.#pattern = parsePattern(croner, expression);
     this.#isInterval = this.#pattern.hour.every((matches) => matches === 1);
     // In crontab(5), a day must match both DAY and WEEKDAY if one of them begins with a star, and otherwise either.
     const [day, , weekday = ""] = expression.split(" ").slice(-3);
     const domAndDow = day.startsWith("*") || weekday.startsWith("*");
-    const zone = this.#isInterval ? { timezone: timeZone } : { utcOffset: 0 };
-    this.#cron = new croner.Cron(expression, { mode: CRON_MODE, domAndDow, ...zone });
+    const clock = this.#isInterval ? { timezone: timeZone } : { utcOffset: 0 };
+    this.#cron = new croner.Cron(expression, { mode: CRON_MODE, domAndDow, ...clock });
     this.#findNextMatch(Date.now());
   }
 
   /** Returns the first occurrence after an instant. */
   next(after: number): number {
     if (this.#isInterval) return this.#findNextMatch(after);
-    let wallTime = after + this.#getUtcOffsetMs(after);
+    let wallTime = after + this.zone.getUtcOffsetMs(after);
     for (;;) {
       wallTime = this.#findNextMatch(wallTime);
-      const instant = this.#resolveWallTime(wallTime);
+      const instant = this.zone.resolveWallTime(wallTime);
       // In the second pass through a repeated hour, the next time on the clock has occurred already.
       if (instant > after) return instant;
     }
@@ -82,27 +82,6 @@ export class CronSchedule {
       `${JSON.stringify(this.#cron.getPattern())} never occurs; name a day that exists in that month`,
     );
   }
-
-  /** Returns the first instant at which the wall clock shows a time, or has jumped over it. */
-  #resolveWallTime(wallTime: number): number {
-    const offsets = [this.#getUtcOffsetMs(wallTime - DAY_MS), this.#getUtcOffsetMs(wallTime + DAY_MS)];
-    const isReached = (instant: number) => instant + this.#getUtcOffsetMs(instant) >= wallTime;
-    let low = wallTime - Math.max(...offsets);
-    let high = wallTime - Math.min(...offsets);
-    if (isReached(low)) return low;
-    while (high - low > 1) {
-      const middle = Math.floor((low + high) / 2);
-      if (isReached(middle)) high = middle;
-      else low = middle;
-    }
-    return high;
-  }
-
-  /** Returns how far the wall clock is ahead of UTC. */
-  #getUtcOffsetMs(instant: number): number {
-    const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d\d):(\d\d)/.exec(this.#offsetFormat.format(instant)) ?? [];
-    return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
-  }
 }
 
 /** Formats a field of a pattern, which has a flag for each value from `first` on. */
@@ -120,20 +99,6 @@ function parsePattern(croner: typeof Croner, expression: string): Croner.CronPat
     const count = expression.split(" ").length;
     const reason = count === 5 || count === 6 ? ` (${errorMessage(error).replace(/^CronPattern: |\.$/g, "")})` : "";
     throw new RangeError(`${JSON.stringify(expression)} is not a cron expression${reason}; ${SYNTAX_HINT}`, {
-      cause: error,
-    });
-  }
-}
-
-function getOffsetFormat(timeZone: string): Intl.DateTimeFormat {
-  const name = timeZone.toLowerCase();
-  try {
-    const format = offsetFormats.get(name) ??
-      new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
-    offsetFormats.set(name, format);
-    return format;
-  } catch (error) {
-    throw new RangeError(`${JSON.stringify(timeZone)} is not a time zone; name one such as Europe/Berlin or UTC`, {
       cause: error,
     });
   }

@@ -1,11 +1,21 @@
 /**
- * Durations as people type them, such as `500ms`, `1.5s`, `2m`, `1h30m` or `7d`.
+ * The grammar of durations, which is the same on all interfaces: `500ms`, `1.5s`, `1h30m`, `1h 30m`, `90 min` or `1w`.
  *
  * @module
  */
 const BARE_NUMBER = /^(?:\d+(?:\.\d+)?|\.\d+)$/;
-const NUMBER_AND_UNIT = /(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)/gy;
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const NUMBER_AND_UNIT = /(\d+(?:\.\d+)?|\.\d+) *([a-z]+)(?: +(?!$))?/gy;
+const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
+
+/** The spellings of each unit. Months and years are not units, since their lengths vary. */
+const UNIT_PATTERNS: readonly (readonly [RegExp, number])[] = [
+  [/^(?:ms|msecs?|milliseconds?)$/, UNIT_MS.ms],
+  [/^(?:s|secs?|seconds?)$/, UNIT_MS.s],
+  [/^(?:m|mins?|minutes?)$/, UNIT_MS.m],
+  [/^(?:h|hrs?|hours?)$/, UNIT_MS.h],
+  [/^(?:d|days?)$/, UNIT_MS.d],
+  [/^(?:w|weeks?)$/, UNIT_MS.w],
+];
 
 /** A parsed duration. */
 export interface Duration {
@@ -21,14 +31,20 @@ export interface Duration {
  * @returns `undefined` if the text is not a duration
  */
 export function parseDuration(text: string): Duration | undefined {
-  if (BARE_NUMBER.test(text)) return { milliseconds: Number(text) * UNIT_MS.s, hasUnit: false };
+  const hasUnit = !BARE_NUMBER.test(text);
+  const parts = hasUnit ? text : `${text}s`;
   let milliseconds = 0;
   let parsedLength = 0;
-  for (const [part, number, unit] of text.matchAll(NUMBER_AND_UNIT)) {
-    milliseconds += Number(number) * UNIT_MS[unit];
+  for (const [part, number, unit] of parts.matchAll(NUMBER_AND_UNIT)) {
+    const unitMs = UNIT_PATTERNS.find(([pattern]) => pattern.test(unit))?.[1];
+    if (unitMs === undefined) return undefined;
+    // Dividing last keeps 1.1h equal to 66m.
+    const [whole, fraction = ""] = number.split(".");
+    milliseconds += Number(whole + fraction) * unitMs / 10 ** fraction.length;
     parsedLength += part.length;
   }
-  return text !== "" && parsedLength === text.length ? { milliseconds, hasUnit: true } : undefined;
+  const isValid = text !== "" && parsedLength === parts.length && Number.isFinite(milliseconds);
+  return isValid ? { milliseconds, hasUnit } : undefined;
 }
 
 /**

@@ -39,8 +39,8 @@ export const DEFAULT_REQUEST: EventRequest = {
 /** Maximum characters of a request. */
 const MAX_CHARACTERS = 64 * 1024;
 
-/** Words, which white space separates. An id in quotes may have white space. */
-const WORD_PATTERN = /(?:after|before)="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
+/** Words, which white space separates. An id or a time in quotes may have white space. */
+const WORD_PATTERN = /(?:after|before|since|until)="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
 const OPTION_PATTERN = /^(replay|since|after|before|until|end|payload|tell|expired)=(.*)$/s;
@@ -55,7 +55,7 @@ export function isOption(word: string): boolean {
  * `FILTER... [replay=all | replay=latest | replay=retained | replay=N [before=ID] | since=TIME | after=ID |
  * after=POSITION] [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position] [expired=include]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
- * of files, which may have white space.
+ * of files, which may have white space. So may a time.
  *
  * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.
@@ -75,10 +75,10 @@ export function parseRequest(text: string): EventRequest {
   for (const word of optionWords) {
     const [, name, value] = OPTION_PATTERN.exec(word) ?? [];
     if (name === undefined) {
-      throw createInvalidRequestError(`${JSON.stringify(word)} stands after an option: write filters before options`);
+      throw createMisplacedWordError(word);
     }
     if (options.has(name)) throw createInvalidRequestError(`${name}= is there more than once; write it once`);
-    options.set(name, name === "after" || name === "before" ? parseId(name, value) : value);
+    options.set(name, parseValue(name, value));
   }
   const { from = "now", until } = parsePeriod({ get: (name) => options.get(name), refuse: createInvalidRequestError });
   if (options.get("end") === "") throw createInvalidRequestError("end= takes a position");
@@ -102,15 +102,22 @@ export function checkLength(text: string): void {
   throw createInvalidRequestError(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
 }
 
-function parseId(name: "after" | "before", value: string): string {
-  if (value === "" || value === '""') {
+/** Returns the error for a word after an option. It is a filter, or the rest of a value such as `90 min`. */
+export function createMisplacedWordError(word: string): Error {
+  return createInvalidRequestError(
+    `${JSON.stringify(word)} stands after an option: write filters before options, and quote a value with spaces`,
+  );
+}
+
+function parseValue(name: string, value: string): string {
+  if ((name === "after" || name === "before") && (value === "" || value === '""')) {
     throw createInvalidRequestError(`${name}= takes the id of an event${name === "after" ? ", or a position" : ""}`);
   }
   if (!value.startsWith('"')) return value;
   try {
     return JSON.parse(value);
   } catch {
-    throw createInvalidRequestError(`${name}= takes an id, or a JSON string, not ${value}`);
+    throw createInvalidRequestError(`${name}= takes a word, or a JSON string, not ${value}`);
   }
 }
 

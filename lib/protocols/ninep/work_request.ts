@@ -8,7 +8,7 @@ import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../
 import type { JobAction } from "../../core/work/job.ts";
 import type { WorkRequest } from "../../core/work/work.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
-import { checkLength, createInvalidRequestError } from "./request.ts";
+import { checkLength, createInvalidRequestError, createMisplacedWordError } from "./request.ts";
 
 /** The request of one fid. */
 export interface WorkFileRequest extends Omit<WorkRequest, "group"> {
@@ -31,6 +31,7 @@ export function parseWorkRequest(line: string): WorkFileRequest {
   const options: Record<string, string> = {};
   for (const [word, name, value] of line.matchAll(WORD_PATTERN)) {
     if (name === undefined && !/^[a-z-]+=$/.test(word)) {
+      if (Object.keys(options).length > 0) throw createMisplacedWordError(word);
       filters.push(unquote(value));
     } else if (OPTION_NAMES.includes(name) || word === "payload=base64") {
       options[name] = unquote(value);
@@ -66,12 +67,31 @@ export function parseAction(line: string): JobAction | undefined {
       return parseJobAction(type, toFields({ reason: rest }));
     case "retry":
     case "release": {
-      const [delay, reason] = rest === undefined ? [] : splitWord(rest);
+      const [delay, reason] = rest === undefined ? [] : splitDelay(rest);
       if (delay === "-") return parseJobAction(type, toFields({ reason }));
       const hasDelay = type === "release" || parseDuration(delay ?? "") !== undefined;
       return parseJobAction(type, toFields(hasDelay ? { delay, reason } : { reason: rest }));
     }
   }
+}
+
+/** A number and its unit, which may be a part of a delay. */
+const DELAY_PART_PATTERN = /([\d.]+ *[a-z][a-z\d.]*)(?: +|$)/gy;
+
+/**
+ * Splits a text after its delay, which may have several words, as in `1h 30m` or `90 min`. Each part is shorter than the
+ * one before, so the reason in `5s 3 days without an answer` stays whole.
+ */
+function splitDelay(text: string): [delay: string, rest?: string] {
+  let end = 0;
+  let limitMs = Infinity;
+  for (const [match, part] of text.matchAll(DELAY_PART_PATTERN)) {
+    const partMs = parseDuration(part)?.milliseconds;
+    if (partMs === undefined || partMs >= limitMs) break;
+    end += match.length;
+    if (partMs > 0) limitMs = partMs;
+  }
+  return end === 0 ? splitWord(text) : [text.slice(0, end).trimEnd(), text.slice(end).trimStart() || undefined];
 }
 
 function splitWord(text: string): [first: string, rest?: string] {

@@ -7,17 +7,15 @@
  */
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
-import { getLocalTimeZone, normalizeTime } from "../../platform/time/parse.ts";
+import { normalizeTime, parseTime, restoreOffsetSign } from "../../platform/time/parse.ts";
+import { getLocalTimeZone } from "../../platform/time/zone.ts";
 import { NtfyError } from "./error.ts";
 
 /** The start of the year 10000, in milliseconds since 1970. An event cannot have a later time. */
 const MAX_TIME_MS = Date.UTC(10_000, 0);
 
-/** Maximum characters of a time. Longer texts would make the expressions below slow. */
+/** Maximum characters of a time. A longer text would make the expression below slow. */
 const MAX_CHARACTERS = 64;
-
-/** One part of a duration. */
-const DURATION_PART = /([\d.]+) *(ms|d(?:ays?)?|h(?:ours?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)/g;
 
 /** A day, a time of day, or both. */
 const DAY_AND_TIME = /^(?:([a-z]{3,}),? *)?(?:(?:at )?(\d\d?)(?::([0-5]\d))? *(?:([ap])m)?)?$/;
@@ -33,11 +31,13 @@ const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
 export function parseDelay(text: string): string {
   const now = Date.now();
   const words = text.toLowerCase();
-  const durationMs = parseNtfyDuration(words.replace(/^in /, ""));
-  const epochMs = durationMs === undefined
-    ? parseUnixTime(text) ?? parseNextOccurrence(words, new Date(now))
-    : now + durationMs;
-  const due = epochMs !== undefined && epochMs < MAX_TIME_MS ? formatEpochMs(epochMs) : normalizeTime(text);
+  const duration = parseDuration(words.replace(/^in /, "").trim());
+  const epochMs = duration?.hasUnit
+    ? now + duration.milliseconds
+    : parseUnixTime(text) ?? parseNextOccurrence(words, new Date(now));
+  const due = epochMs !== undefined && epochMs < MAX_TIME_MS
+    ? formatEpochMs(epochMs)
+    : normalizeTime(restoreOffsetSign(text));
   // A client that names the present second is not late.
   if (due !== undefined && due >= formatEpochMs(now - 1000)) return due;
   throw new NtfyError(
@@ -53,24 +53,13 @@ export function parseDelay(text: string): string {
  * @returns the time in the form of `formatTime`; `undefined` if the text has none of these forms
  */
 export function parsePastTime(text: string): string | undefined {
-  const durationMs = parseNtfyDuration(text);
-  const epochMs = durationMs === undefined ? parseUnixTime(text) : Math.max(0, Date.now() - durationMs);
-  return epochMs === undefined ? normalizeTime(text) : formatEpochMs(epochMs);
+  const epochMs = parseUnixTime(text);
+  return epochMs === undefined ? parseTime(restoreOffsetSign(text), "start") : formatEpochMs(epochMs);
 }
 
 /** Reads seconds since 1970 as milliseconds. */
 function parseUnixTime(text: string): number | undefined {
   return /^\d{1,11}$/.test(text) ? Number(text) * 1000 : undefined;
-}
-
-/** Reads a duration as milliseconds. */
-function parseNtfyDuration(text: string): number | undefined {
-  if (text === "" || text.length > MAX_CHARACTERS || text.replace(DURATION_PART, "").trim() !== "") return undefined;
-  let sum = 0;
-  for (const [, number, unit] of text.matchAll(DURATION_PART)) {
-    sum += parseDuration(number + (unit === "ms" ? unit : unit[0]))?.milliseconds ?? NaN;
-  }
-  return Number.isNaN(sum) ? undefined : sum;
 }
 
 /** Returns the next moment that has a day and a time of day, in milliseconds since 1970. */

@@ -1,6 +1,7 @@
 /** A move from a directory or a SQLite bus to SQLite keeps the answers of the bus, its positions and its jobs. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
 import { DirectoryOrigin } from "../../../lib/backends/directory/move_origin.ts";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
@@ -162,6 +163,33 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     });
     assert.deepEqual(await use(to, publish), before);
     assert.equal((await use(to, (bus) => read(bus, "a", { from: "start" }))).entries.length, 3);
+  });
+
+  Deno.test(`a schedule that publish would refuse fires in ${store}, and after a move`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const updateSchedules = (address: string, values: string) => {
+      const path = address.startsWith("sqlite:") ? address.slice("sqlite:".length) : `${address}/work/groups.db`;
+      using database = new DatabaseSync(path);
+      database.exec(`UPDATE schedules SET ${values}`);
+    };
+    const fire = (address: string) => {
+      updateSchedules(address, "due = '2020' || substr(due, 5)");
+      return use(address, async (bus) => {
+        await using events = bus.subscribe("report", { from: "start" });
+        const { value } = await events.next();
+        await bus.prune({ keep: 0 });
+        const [{ time, timeZone }] = await bus.later?.list() ?? [];
+        return [value?.topic, time > new Date().toISOString(), time.slice("2020-01-".length), timeZone];
+      });
+    };
+    await use(from, (bus) => bus.publish("report", "", { cron: "@yearly", timeZone: "UTC" }));
+    updateSchedules(from, "cron = '15 10 12 1 ? *', zone = 'BST'");
+    // The first field counts seconds, and the zone is that of Bangladesh.
+    const fired = ["report", true, "01T06:10:15.000000000Z", "BST"];
+    assert.deepEqual(await fire(from), fired);
+    await move(from, to);
+    assert.deepEqual(await fire(to), fired);
   });
 
   Deno.test(`neither ${store} nor its new bus takes an event until an interrupted move is finished`, async () => {

@@ -50,17 +50,21 @@ Deno.test("each kind of time takes a date, a duration and now", () => {
     for (const text of ["18", "1800", "6pm", "T18:00", "2026-12-24T", "2026-12-2418:00", "[UTC]", ""]) {
       assert.throws(() => parse(text, "--at"), /--at takes a time such as 18:00, /, text);
     }
-    for (const text of ["24:00Z", "18:60Z", "18:00[Nowhere]"]) {
+    for (const text of ["24:01Z", "18:60Z", "2026-02-30"]) {
       assert.throws(() => parse(text, "--at"), /there is no such time/, text);
     }
   }
 });
 
+Deno.test("an option takes a start before 1970, and refuses such a due time", () => {
+  assert.equal(parseStartTime("1970-01-01[Europe/Berlin]", "--since"), "1970-01-01T00:00:00.000000000Z");
+  assert.throws(() => parseFutureTime("1969-12-31T00:00Z", "--at"), /--at "1969.*": events have times from 1970/);
+});
+
 Deno.test("in the hour that the clocks repeat, a time to come is the occurrence that has not passed", () => {
   // Berlin has 02:10 at both of these times.
   for (const hour of ["00", "01"]) {
-    const now = Temporal.Instant.from(`2026-10-25T${hour}:10Z`);
-    const clock = mock.method(Temporal.Now, "zonedDateTimeISO", (zone: string) => now.toZonedDateTimeISO(zone));
+    const clock = mock.method(Date, "now", () => Date.parse(`2026-10-25T${hour}:10Z`));
     using _restore = { [Symbol.dispose]: () => clock.mock.restore() };
     for (const time of ["02:50", "2026-10-25T02:50"]) {
       assert.equal(parseFutureTime(`${time}[Europe/Berlin]`, "--at"), `2026-10-25T${hour}:50:00.000000000Z`);

@@ -13,6 +13,7 @@ import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import type { CronSchedule } from "../../../platform/time/cron.ts";
+import { isZoneAbbreviation } from "../../../platform/time/zone.ts";
 import { parseMetadata } from "../../store/event_table.ts";
 import { SCHEDULE_KEY } from "../../store/ledger.ts";
 import type { MoveSource } from "../../store/move/source.ts";
@@ -94,7 +95,9 @@ async function planSchedule(
   const times = await loadCronSchedule(topic, { cron, timeZone }).catch(errorMessage);
   if (typeof times === "string") return times;
   if (times.toPlainExpression() === undefined) return MISSING_FEATURES.cronDays.reason;
-  return { event, due, recurrence: { cron, timeZone, times } };
+  // NATS knows only the names of the tz database, and a stored schedule may have an abbreviation.
+  const zoneName = isZoneAbbreviation(timeZone) ? times.zone.name : timeZone;
+  return { event, due, recurrence: { cron, timeZone: zoneName, times } };
 }
 
 /**

@@ -65,7 +65,7 @@ export function formatManualPage(commands: readonly DescribedCommand[], version:
       ...commands.map((command) => formatSubcommand(command, highlighter)),
     ),
     formatSection("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
-    formatSection("DURATIONS AND TIMES", text(DURATIONS), table(TIMES)),
+    formatSection("SIZES, DURATIONS AND TIMES", text(SIZES), text(DURATIONS), table(TIMES)),
     formatSection(
       "ADDRESSES",
       text(ADDRESSES),
@@ -175,14 +175,20 @@ const FILTERS: Choices = {
 FILTER for a mistaken wildcard of MQTT or of a shell, refuses it, and suggests the right one`,
 };
 
+/** The forms of a size. */
+const SIZES = `BYTES is a number with an optional unit K, M, G or T, such as 65536, 64K, 1.5G or "10 MB". Each unit is a
+power of 1024, so M, MB and MiB all mean 1,048,576 bytes.`;
+
 /** The forms of a duration. */
-const DURATIONS = `A DURATION has one or more numbers, each with the unit ms, s, m, h or d, such as 500ms or 1h30m. A
-number alone counts seconds; an age, as in --older-than, needs its unit. A TIME has one of these forms:`;
+const DURATIONS = `A DURATION has one or more numbers, each with the unit ms, s, m, h, d or w, or its name, such as
+500ms, 1h30m, "1h 30m" or "90 min". A number alone counts seconds; an age, as in --older-than, needs its unit. A TIME
+has one of these forms:`;
 
 /** The forms of a time. */
 const TIMES: Choices = {
   "2026-12-24, 2026-12-24T18:00":
-    "a local time. For another zone, append Z, +01:00 or [Europe/Berlin] to the time of day",
+    `a local time; a space can replace the T. For another zone, append Z, +01, +01:00 or [Europe/Berlin] to the time of
+day. Here and in --tz, a zone is a name in the tz database, not an abbreviation such as BST`,
   "18:00": `a time of day: the next one for --at and --expires, and the last one for --since. For --until, it is the
 first one after --since, but at the latest today's`,
   "10m, 1h30m": "that long after now for --at and --expires, and that long ago for --since and --until",

@@ -8,7 +8,7 @@ import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
-import { getLocalTimeZone } from "../../../platform/time/parse.ts";
+import { describeWrongZone, getLocalTimeZone, isZoneAbbreviation } from "../../../platform/time/zone.ts";
 import type { RawPublishOptions } from "../bus.ts";
 import { generateDelayedId } from "../delayed.ts";
 
@@ -21,11 +21,12 @@ export interface Recurrence {
 }
 
 /**
- * Returns when an event recurs. `loadCronSchedule` checks the expression and the zone.
+ * Returns when a new event recurs. It refuses the expressions and zones that would run at other times than their author
+ * means. `loadCronSchedule` checks the rest, and does not refuse those, so that a stored schedule still fires.
  *
  * @param topic the event's topic, for the error
  * @returns `undefined` if it does not recur
- * @throws {RefusedEventError} If the options do not go together, or the local time zone is needed and unknown.
+ * @throws {RefusedEventError} If the options do not go together, are misleading, or need an unknown local time zone.
  */
 export function resolveRecurrence(
   topic: string,
@@ -45,7 +46,17 @@ export function resolveRecurrence(
   if (zone === undefined) {
     throw createRecurrenceError(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
   }
-  return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
+  if (isZoneAbbreviation(zone)) throw createRecurrenceError(topic, describeWrongZone(zone));
+  const fields = cron.trim().split(/\s+/);
+  // AWS writes ? for DAY or WEEKDAY, and a year last. Read with seconds first, its daily line would run each hour.
+  const dayFields = [fields.length - 3, fields.length - 1];
+  if (fields.some((field, index) => field === "?" && !dayFields.includes(index))) {
+    throw createRecurrenceError(
+      topic,
+      "only DAY and WEEKDAY can be ?; for an expression of AWS, leave out the year, and write weekdays as MON to SUN",
+    );
+  }
+  return { cron: fields.join(" "), timeZone: zone };
 }
 
 /** Whether a cron expression can match twice in a minute: it has a field for seconds, and that is not one number. */

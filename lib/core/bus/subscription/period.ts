@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { normalizeTime, parseTime } from "../../../platform/time/parse.ts";
+import { resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
 import type { RawSubscribeOptions } from "../bus.ts";
 import type { StartPosition } from "../position/position.ts";
 
@@ -38,16 +38,24 @@ export function parsePeriod(options: PeriodOptions): Period {
   if (second !== undefined) {
     throw refuse(`${spell(first)} and ${spell(second)} both say where to begin; use one of them`);
   }
-  const parse = <Value>(name: "replay" | "since" | "until", parser: (text: string) => Value, expected: string) => {
+  const refuseValue = (name: string, text: string, expected: string) =>
+    refuse(`${spell(name)} takes ${expected}, not ${JSON.stringify(text.slice(0, 100))}`);
+  const parseBound = (name: "since" | "until", role: TimeRole, expected: string, start?: string) => {
     const text = get(name);
-    const value = text === undefined ? undefined : parser(text);
-    if (text === undefined || value !== undefined) return value;
-    throw refuse(`${spell(name)} takes ${expected}, not ${JSON.stringify(text.slice(0, 100))}`);
+    if (text === undefined) return undefined;
+    const time = resolveTime(text, role, start);
+    if (time === undefined) throw refuseValue(name, text, expected);
+    if (typeof time === "string") return time;
+    throw refuse(`${spell(name)} cannot be ${JSON.stringify(text.slice(0, 100))}: ${time.reason}`);
   };
   const after = get("after");
-  const replay = parse("replay", parseReplay, "all, latest, retained or a number of events");
-  const since = parse("since", parseTime, TIME_HINT);
-  const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIME_HINT}`);
+  const replayText = get("replay");
+  const replay = replayText === undefined ? undefined : parseReplay(replayText);
+  if (replayText !== undefined && replay === undefined) {
+    throw refuseValue("replay", replayText, "all, latest, retained or a number of events");
+  }
+  const since = parseBound("since", "start", TIME_HINT);
+  const until = get("until") === "now" ? "now" : parseBound("until", "end", `now, ${TIME_HINT}`, since);
   const before = get("before");
   if (before !== undefined && typeof replay !== "object") {
     throw refuse(`${spell("before")} needs ${spell("replay")} with a number of events`);
@@ -99,19 +107,15 @@ export function normalizePeriod(options: RawSubscribeOptions): RawSubscribeOptio
   const conflict = findPeriodConflict(options);
   if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
   const { from, until } = options;
-  let normalized = options;
-  if (typeof from === "object" && "since" in from) {
-    normalized = { ...normalized, from: { since: normalizeTimeOrThrow(from.since) } };
-  }
-  if (typeof until === "object") normalized = { ...normalized, until: { before: normalizeTimeOrThrow(until.before) } };
-  return normalized;
+  const since = typeof from === "object" && "since" in from ? resolveBound(from.since, "start") : undefined;
+  const normalized = since === undefined ? options : { ...options, from: { since } };
+  if (typeof until !== "object") return normalized;
+  return { ...normalized, until: { before: resolveBound(until.before, "end", since) } };
 }
 
-function normalizeTimeOrThrow(text: string): string {
-  const time = normalizeTime(text);
-  if (time !== undefined) return time;
-  throw new BusError(
-    "invalid",
-    `cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`,
-  );
+function resolveBound(text: string, role: TimeRole, start?: string): string {
+  const time = resolveTime(text, role, start);
+  if (typeof time === "string") return time;
+  const problem = time === undefined ? "; write one such as 2026-12-01T08:00Z or 10m" : `: ${time.reason}`;
+  throw new BusError("invalid", `cannot subscribe: ${JSON.stringify(text)} is not a time${problem}`);
 }

@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { parseDuration } from "../../../platform/time/duration.ts";
+import { restoreOffsetSign } from "../../../platform/time/parse.ts";
 import { restorePlusSigns } from "../../http/event_message.ts";
 import * as v from "./valibot.ts";
 
@@ -38,9 +40,18 @@ export function createList<In, Out>(item: v.GenericSchema<In, Out>): v.GenericSc
 
 /** Returns the schema of a parameter in decimal digits. `expected` describes it in an error. */
 export function createIntegerParameter(expected: string, min: number, max = Number.MAX_SAFE_INTEGER) {
+  return createWholeNumberParameter((text) => /^\d+$/.test(text) ? Number(text) : NaN, expected, min, max);
+}
+
+/** Returns the schema of a duration in whole seconds, such as `30` or `2m`. `expected` describes it in an error. */
+export function createSecondsParameter(expected: string, min: number, max: number) {
+  return createWholeNumberParameter((text) => (parseDuration(text)?.milliseconds ?? NaN) / 1000, expected, min, max);
+}
+
+function createWholeNumberParameter(parse: (text: string) => number, expected: string, min: number, max: number) {
   return v.pipe(
     v.unknown(),
-    v.transform((text) => /^\d+$/.test(String(text)) ? Number(text) : NaN),
+    v.transform((text) => parse(String(text))),
     v.number(expected),
     v.integer(expected),
     v.minValue(min, expected),
@@ -78,6 +89,9 @@ export function createCheckedName(check: (name: string) => void) {
 
 /** A parameter without spaces, in which a `+` needs no escape. */
 export const WORD = v.pipe(v.string(), v.transform(restorePlusSigns));
+
+/** A time or a duration in a query, in which the `+` of an offset needs no escape. */
+export const TIME_PARAMETER = v.pipe(v.string(), v.transform(restoreOffsetSign));
 
 /** A time in a response: ISO 8601, UTC. */
 export const TIME = v.pipe(v.string(), v.isoTimestamp());

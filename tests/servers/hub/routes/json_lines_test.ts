@@ -321,7 +321,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
       ["/sub/a?wait=soon", /^wait= takes a number of seconds/],
       ["/sub/a?since=yesterday", /^since= takes a length of time such as 10m, or a time, not "yesterday"$/],
       ["/sub/a?since=10", /^since= takes a length of time/],
-      ["/sub/a?replay=all&until=2026-13-01", /^until= takes now, a length of time such as 10m, or a time, not /],
+      ["/sub/a?replay=all&until=2026-13-01", /^until= cannot be "2026-13-01": there is no such time; /],
       ["/sub/a?format=xml", /^format= takes sse, ndjson, cloudevents, not "xml"$/],
       ["/sub/a?from=now", /^unknown parameter "from"; use topic=, after=, replay=, /],
       ["/sub/a?lastEventID=1", /^unknown parameter "lastEventID"; use .*lastEventId=$/],

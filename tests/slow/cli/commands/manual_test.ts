@@ -13,7 +13,7 @@ Deno.test("the manual page describes every subcommand and option", async () => {
       "DESCRIPTION",
       "SUBCOMMANDS",
       "TOPICS AND FILTERS",
-      "DURATIONS AND TIMES",
+      "SIZES, DURATIONS AND TIMES",
       "ADDRESSES",
       "EXIT STATUS",
       "ENVIRONMENT",

@@ -218,6 +218,16 @@ testMove("schedules keep their ids and keys, and those that fell due are publish
   assert.equal((await bus.later?.list())?.length, 2);
 }, FROM_BOTH);
 
+testMove("a schedule that publish would refuse moves, and keeps its times", async (old, server) => {
+  await old.use((bus) => bus.publish("report", "missed", { cron: "@yearly", timeZone: "UTC" }));
+  old.execute("UPDATE schedules SET cron = '15 10 12 1 ? *', zone = 'BST', due = '2020' || substr(due, 5)");
+  await old.moveTo(server.url());
+  await using bus = await NatsBus.open(server.url());
+  assert.deepEqual((await read(bus, ">")).texts, ["missed"]);
+  const [{ time, timeZone }] = await bus.later?.list() ?? [];
+  assert.deepEqual([time.slice("2020-01-".length), timeZone], ["01T06:10:15.000000000Z", "Asia/Dhaka"]);
+}, FROM_BOTH);
+
 testMove(
   "a user who may not read the archive can ask by time, and a retry of theirs is refused",
   async (old, server) => {
