@@ -7,7 +7,7 @@
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
 import { isRecord } from "../../../platform/runtime/options.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
-import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
+import { parseTime, resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../event/event.ts";
 import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HEADER } from "../../event/headers.ts";
 import type { RawPublishOptions } from "../bus.ts";
@@ -49,10 +49,22 @@ interface Syntax<Value> {
   readonly expected: string;
   /** Parses a JSON value, or the text of a query parameter. Returns `undefined` if it is invalid. */
   parse(value: unknown): Value | undefined;
+  /** Returns why a value is invalid although it has the expected form. */
+  explain?(value: unknown): string | undefined;
 }
 
 function createTextSyntax<Value>(expected: string, parse: (text: string) => Value | undefined): Syntax<Value> {
   return { expected, parse: (value) => typeof value === "string" ? parse(value) : undefined };
+}
+
+function createTimeSyntax(expected: string, role: TimeRole): Syntax<string> {
+  return {
+    ...createTextSyntax(expected, (text) => parseTime(text, role)),
+    explain(value) {
+      const time = typeof value === "string" ? resolveTime(value, role) : undefined;
+      return typeof time === "object" ? time.reason : undefined;
+    },
+  };
 }
 
 /** Returns the syntax of a number or a Boolean, which may also be written as a text. */
@@ -61,7 +73,7 @@ function createScalarSyntax<Value>(expected: string, parse: (text: string) => Va
 }
 
 function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[Name]> } {
-  const time = createTextSyntax("a time such as 2026-12-01T08:00:00Z", normalizeTime);
+  const time = createTimeSyntax("a time such as 2026-12-01T08:00:00Z", "absolute");
   const flag = createScalarSyntax("true or false", (text) => /^(true|false)$/.test(text) ? text === "true" : undefined);
   return {
     headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
@@ -70,7 +82,7 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
       parse: (value) => isIdempotencyKey(value) ? value : undefined,
     },
     producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
-    due: createTextSyntax("a time, or a length of time such as 10m", parseDue),
+    due: createTimeSyntax("a time, or a length of time such as 10m", "future"),
     cron: createTextSyntax('a text such as "0 3 * * *"', String),
     tz: createTextSyntax('a text such as "Europe/Berlin"', String),
     ttl: createTextSyntax('a length of time such as "30s"', (text) => parseDuration(text)?.milliseconds),
@@ -144,8 +156,7 @@ export function parseEventOptions(
       const value = fields[name];
       // A client may have a field `producer` for its own use.
       if (name === "producer" && Object(value).sequence === undefined) continue;
-      const { expected, parse } = FIELDS[name];
-      (values ??= {})[name] = parse(value) ?? refuse(name, `takes ${expected}, not ${quoteValue(value)}`);
+      (values ??= {})[name] = FIELDS[name].parse(value) ?? refuse(name, describeWrongValue(name, value));
     } else {
       const intended = findIntendedField(name);
       if (intended !== undefined) refuse(quoteValue(name).slice(1, -1), `is unknown; write ${describeField(intended)}`);
@@ -156,6 +167,11 @@ export function parseEventOptions(
 
 function isFieldName(name: string): name is FieldName {
   return Object.hasOwn(FIELDS, name);
+}
+
+function describeWrongValue(name: FieldName, value: unknown): string {
+  const reason = FIELDS[name].explain?.(value);
+  return `takes ${FIELDS[name].expected}, not ${quoteValue(value)}${reason === undefined ? "" : `: ${reason}`}`;
 }
 
 function describeField(name: FieldName): string {

@@ -20,12 +20,14 @@ import {
   createEnumParameter,
   createIntegerParameter,
   createList,
+  createSecondsParameter,
   defineModel,
   describe,
   describeOptional,
   type Fields,
   TEXT_CONTENT,
   TIME,
+  TIME_PARAMETER,
   WORD,
 } from "./schemas.ts";
 import * as v from "./valibot.ts";
@@ -199,7 +201,7 @@ export const PUBLISH = {
   // `fields.ts` parses the values. The sender of a webhook may add parameters of its own.
   query: v.looseObject({
     due: describeOptional(
-      WORD,
+      TIME_PARAMETER,
       "Publishes the event later: after a duration such as `10m`, or at a time such as `2099-12-01T08:00Z`.",
     ),
     cron: describeOptional(v.string(), "Publishes the event at each time of a cron expression, such as `0 3 * * *`."),
@@ -338,9 +340,12 @@ export const SUBSCRIBE_MANY = {
       "all",
       "10",
     ),
-    since: describeOptional(WORD, "Begins a duration ago, such as `10m`, or at a time, such as `2026-12-01T08:00`."),
+    since: describeOptional(
+      TIME_PARAMETER,
+      "Begins a duration ago, such as `10m`, or at a time, such as `2026-12-01T08:00`.",
+    ),
     until: describeOptional(
-      WORD,
+      TIME_PARAMETER,
       "`now` ends after the stored events. A time, written as for `since`, ends then.",
       "now",
     ),
@@ -350,7 +355,7 @@ export const SUBSCRIBE_MANY = {
       100,
     ),
     wait: describeOptional(
-      createIntegerParameter(`a number of seconds, at most ${MAX_WAIT_SECONDS}`, 0, MAX_WAIT_SECONDS),
+      createSecondsParameter(`a number of seconds, at most ${MAX_WAIT_SECONDS}`, 0, MAX_WAIT_SECONDS),
       "Ends after the events that are there. If there is none, waits so many seconds for the first. Excludes `until`.",
     ),
     format: describeOptional(

@@ -38,6 +38,7 @@ import {
   createIntegerParameter,
   createList,
   createParsedParameter,
+  createSecondsParameter,
   defineModel,
   describe,
   describeOptional,
@@ -201,7 +202,7 @@ const TAKE_QUERY = v.strictObject({
   history: describeOptional(WHOLE_NUMBER, `Number of finished jobs to remember. At first ${DEFAULT_JOB_HISTORY}.`),
   wait: v.optional(
     describe(
-      createIntegerParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
+      createSecondsParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
       "How long to wait for a job, in seconds.",
     ),
     30,

@@ -102,6 +102,14 @@ Deno.test("each interface refuses a near miss with the right name, and stores no
   }
 });
 
+Deno.test("each interface says why a due time does not exist", async () => {
+  await using scene = await startInterfaces();
+  for (const [name, publish] of Object.entries(scene.publishers)) {
+    const { refusal } = await scene.observe(publish, { due: "2099-03-29 02:30[Europe/Berlin]" });
+    assert.match(refusal ?? "", /: the clocks of Europe\/Berlin skip that time; /, name);
+  }
+});
+
 Deno.test("each interface for JSON takes the fields of a job, an exact text, and headers in any case", async () => {
   await using scene = await startInterfaces();
   const { query: _, ...publishers } = scene.publishers;
@@ -163,7 +171,7 @@ Deno.test("property: each interface gives the same event, or the same refusal, f
   }
 });
 
-Deno.test("property: no input makes the parser of a line or an envelope throw anything but its own error", () => {
+Deno.test("property: no input makes the parser of a line or an envelope throw anything but its own error", async () => {
   const names = fc.oneof(fc.constantFrom(...Object.keys(JSON_VALUES), "id", "ref", "at", "__proto__"), fc.string());
   const values = fc.oneof(
     fc.jsonValue({ stringUnit: "binary" }),
@@ -186,7 +194,7 @@ Deno.test("property: no input makes the parser of a line or an envelope throw an
       }
     }
   });
-  fc.assert(property, { numRuns: 3000, seed: 1 });
+  await fc.assert(property, { numRuns: 3000, seed: 1 });
 });
 
 Deno.test("pub.json skips blank lines, and pub drops the CR of a CRLF", async () => {
