@@ -58,10 +58,11 @@ export async function lockForAllRuntimes(path: string): Promise<Disposable | und
   return resources.move();
 }
 
-/** Reads a file that this process has locked. */
-export function readLocked(file: OpenFile): string {
+/** Reads a file that this process has locked, or its first `maxBytes`. A crash may have left any bytes in it. */
+export function readLocked(file: OpenFile, maxBytes = Infinity): string {
   file.seekSync(0, SEEK.start);
-  return new TextDecoder().decode(readExactly(file.statSync().size, (bytes) => file.readSync(bytes)));
+  const size = Math.min(file.statSync().size, maxBytes);
+  return new TextDecoder().decode(readExactly(size, (bytes) => file.readSync(bytes)));
 }
 
 /**

@@ -9,6 +9,7 @@ import { createSystemError, hasCode, tryOrUndefined } from "../runtime/errors.ts
 import { type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
+import { readText } from "./text_file.ts";
 import {
   createDirectories,
   GROUP_WRITE,
@@ -269,19 +270,14 @@ export function confirmPath(userPath: string, file?: OpenFile, use: PathUse = "w
  * Reads a file whose content Ollie trusts, such as tokens or a key. It may be a pipe.
  *
  * @throws {UntrustedPathError} As {@linkcode checkPath} does.
+ * @throws {Error} As {@linkcode readText} does.
  */
 export async function readTrustedFile(path: string): Promise<string> {
   // To open a planted pipe would block.
   checkPath(path, "read");
-  const file = await Deno.open(resolveParentSegments(path));
-  try {
-    confirmPath(path, file, "read");
-    // Unlike `Deno.readTextFile`, this drops the byte order mark that some editors on Windows write.
-    return new TextDecoder().decode(await new Response(file.readable).arrayBuffer());
-  } finally {
-    // The stream closes the file at its end, after which `close` would throw.
-    file[Symbol.dispose]();
-  }
+  using file = await Deno.open(resolveParentSegments(path));
+  confirmPath(path, file, "read");
+  return await readText((buffer) => file.read(buffer));
 }
 
 /**

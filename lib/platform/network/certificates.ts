@@ -122,6 +122,7 @@ const OWN_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: st
     /failed to parse private key/,
     "the key is damaged, or of an unknown kind; use RSA with 2048 bits or more, or P-256",
   ],
+  [/Both 'cert' and 'key' must be provided/, "the certificate or the key is empty; copy both again"],
   [/invalid peer certificate|Unable to decode/, "the certificate or the key is damaged; copy both again"],
 ];
 

@@ -7,7 +7,7 @@
  */
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { base64url, createLocalJWKSet, type JSONWebKeySet, type JWK } from "./jose.ts";
-import { hasObviousVariable } from "./placeholders.ts";
+import { hasObviousVariable, isQuoted } from "./placeholders.ts";
 import { TokensError } from "./tokens.ts";
 
 /** A secret that the hub shares with the issuer of tokens. */
@@ -40,11 +40,12 @@ export function parseSecret(text: string): SharedSecret {
   if (/-----BEGIN |"kty"/.test(text)) {
     throw new TokensError("cannot use the secret: it is a key in PEM or JSON; pass a JSON Web Key Set to --jwks");
   }
-  // Decoding has replaced the bytes that are not UTF-8, and so weakened the secret.
-  if (text.includes("\ufffd")) {
-    throw new TokensError("cannot use the secret: it is not text; create one with openssl rand -hex 32");
-  }
+  if (isQuoted(text)) throw new TokensError("cannot use the secret: it is in quotes; write it without them");
   const secret = text.replace(/[\r\n]+$/, "");
+  // `echo SECRET > FILE` of cmd.exe writes a space, which the issuer of the tokens would hardly have in its key.
+  if (secret !== secret.trim()) {
+    throw new TokensError("cannot use the secret: it begins or ends with a space; remove it");
+  }
   if (hasObviousVariable(secret)) {
     throw new TokensError("cannot use the secret: it has an unexpanded variable; create one with openssl rand -hex 32");
   }

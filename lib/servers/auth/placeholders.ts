@@ -1,5 +1,6 @@
 /**
- * Recognizes a variable that a template has left unexpanded in a token or a secret. A stranger could guess such a text.
+ * Recognizes the syntax of a shell or a template that was left in a token or a secret. A stranger could guess a text
+ * with an unexpanded variable.
  *
  * @module
  */
@@ -28,4 +29,9 @@ export function mayHaveVariable(token: string): boolean {
 /** Whether a part of a secret is a variable. It is more lenient, since another party may have chosen the secret. */
 export function hasObviousVariable(secret: string): boolean {
   return OBVIOUS_VARIABLES.some((pattern) => pattern.test(secret));
+}
+
+/** Whether a token or a secret is enclosed in quotes, as `echo "SECRET"` of cmd.exe writes it. */
+export function isQuoted(text: string): boolean {
+  return /^(['"]).*\1$/s.test(text.trim());
 }

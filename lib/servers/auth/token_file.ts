@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
+import { openLocked, writeLocked } from "../../platform/files/locked_file.ts";
+import { MAX_TEXT_FILE_BYTES, readText } from "../../platform/files/text_file.ts";
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
@@ -77,9 +79,12 @@ async function rewriteTokenFile(path: string, change: (text?: string, info?: Fil
   using file = await openLocked(target);
   if (file !== undefined) confirmPath(target, file);
   const oldInfo = file?.statSync();
-  const oldText = file && readLocked(file);
+  const oldText = file && await readText((buffer) => file.readSync(buffer));
   const text = change(oldText, oldInfo);
   if (text === oldText) return;
+  if (measureUtf8(text) > MAX_TEXT_FILE_BYTES) {
+    throw new TokensError("cannot add a token: the file would be too large for a hub; revoke some tokens, or use JWTs");
+  }
   const content = text.trim() === "" ? HEADER : text;
   if (oldInfo === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
   const permissions = {

@@ -242,8 +242,14 @@ Deno.test("a secret verifies the algorithms that it is long enough for", async (
   assert.match(await trySecret({ keys: declared }, long), /no secret for HS256/);
 });
 
-Deno.test("a secret that has lost bytes in decoding is refused", () => {
-  assert.throws(() => parseSecret("\ufffd".repeat(32)), /it is not text/);
+Deno.test("a secret with a space at its end is refused", () => {
+  assert.throws(() => parseSecret(`${"0123456789abcdef".repeat(2)} \r\n`), /ends with a space/);
+});
+
+Deno.test("a secret in quotes is refused", () => {
+  const secret = "0123456789abcdef".repeat(2);
+  for (const text of [`'${secret}'\n`, `"${secret}" \r\n`]) assert.throws(() => parseSecret(text), /it is in quotes/);
+  assert.equal(parseSecret(`'${secret}`).bytes.length, 33);
 });
 
 Deno.test("neither a public key nor a key at a URL serves as a secret", async () => {

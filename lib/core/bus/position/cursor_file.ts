@@ -39,7 +39,7 @@ import {
   PRIVATE_FILE,
   STICKY_BIT,
 } from "../../../platform/files/writer.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { hasPermission, type OpenFile, SEEK, system } from "../../../platform/runtime/system.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
@@ -90,7 +90,7 @@ export class CursorFile implements Cursor {
       cursor.#lock = await lockForAllRuntimes(cursor.#path);
       cursor.#file = await openLocked(cursor.#path);
       if (cursor.#file !== undefined) confirmPath(cursor.#path, cursor.#file);
-      const text = cursor.#file === undefined ? RESERVED_TEXT : readLocked(cursor.#file);
+      const text = cursor.#file === undefined ? RESERVED_TEXT : readCursorText(cursor.#file);
       if (text === RESERVED_TEXT) cursor.#appendedLines = Infinity;
       else {
         cursor.#load(text);
@@ -137,10 +137,7 @@ export class CursorFile implements Cursor {
     const lines = text.split("\n");
     // A line without its newline is incomplete.
     lines.pop();
-    if (lines.shift() !== HEADER) {
-      throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${DAMAGED_FILE_REMEDY}`);
-    }
-    for (const line of lines) {
+    for (const line of lines.slice(1)) {
       const record = this.#parse(line);
       if (record === undefined) break;
       this.state.add(record);
@@ -187,10 +184,26 @@ export class CursorFile implements Cursor {
   }
 }
 
+/**
+ * Reads a cursor's file. Its size has no limit, so its start must show first that it is not another file.
+ *
+ * @throws {Error} If the file is not a cursor.
+ */
+function readCursorText(file: OpenFile): string {
+  const start = readLocked(file, SECTOR_BYTES);
+  if (start === RESERVED_TEXT) return start;
+  if (start.startsWith(`${HEADER}\n`)) return readLocked(file);
+  throw new Error(
+    `it is damaged: it does not begin with "${HEADER}"; check the path, and if it is a cursor, ${DAMAGED_FILE_REMEDY}`,
+  );
+}
+
 /** Prepares a cursor for a thread that will be confined, and can then neither create nor replace the file. */
 export async function reserveCursorFile(path: string): Promise<void> {
   const file = await openLocked(path, 0) ?? writeLocked(path, RESERVED_TEXT, choosePermissions(path), "create");
-  breakHardLink(path, file).close();
+  // Another file must stay as it is. The confined thread reports it.
+  const isCursor = tryOrUndefined(() => readCursorText(file)) !== undefined;
+  (isCursor ? breakHardLink(path, file) : file).close();
 }
 
 /**

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { EventRecord, PositionRecord } from "../../../../lib/core/bus/position/cursor.ts";
-import { CursorFile } from "../../../../lib/core/bus/position/cursor_file.ts";
+import { CursorFile, reserveCursorFile } from "../../../../lib/core/bus/position/cursor_file.ts";
 import { caller } from "../../../../lib/platform/files/trust.ts";
 import { BusError } from "../../../../mod.ts";
 import { replaceSyncs } from "../../../support/disk_steps.ts";
@@ -64,8 +64,26 @@ Deno.test("a cursor refuses a file of another format, and names the remedy", asy
   Deno.writeTextFileSync(path, 'ollie cursor 1\n5d41402a {"after":null,"time":""}\n');
   await assert.rejects(CursorFile.open(path), {
     message: `cannot use the cursor ${path}: it is damaged: it does not begin with "ollie cursor 2"; ` +
-      "remove it to start again",
+      "check the path, and if it is a cursor, remove it to start again",
   });
+});
+
+Deno.test("a cursor refuses another file by its start, however large it is", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/archive`;
+  Deno.writeTextFileSync(path, "an archive");
+  // The file is sparse, and longer than any string.
+  Deno.truncateSync(path, 2 ** 30);
+  await assert.rejects(CursorFile.open(path), /it does not begin with "ollie cursor 2"/);
+});
+
+Deno.test("reserving a cursor leaves another file with a hard link as it is", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/archive`;
+  Deno.writeFileSync(path, Uint8Array.of(0xff, 0xfe));
+  Deno.linkSync(path, `${path}.snapshot`);
+  await reserveCursorFile(path);
+  assert.deepEqual(Deno.readFileSync(path), Uint8Array.of(0xff, 0xfe));
 });
 
 Deno.test("a cursor records ids with any characters", async () => {
