@@ -284,7 +284,9 @@ Deno.test("ollie logs in with a credentials file, named by an option or by the e
   Deno.writeTextFileSync(`${directory.path}/garbage`, "SUSECRET\n");
   const bus = server.url();
   await ollie(["pub", "-d", "x", "--nats-creds", file, bus]);
-  for (const [args, env] of [[["--nats-creds", file], {}], [[], { NATS_CREDS: file }]] as const) {
+  const fromWindows = `${directory.path}/windows.creds`;
+  Deno.writeTextFileSync(fromWindows, `\ufeff${credentials.trim().replaceAll("\n", "\r\n")}`);
+  for (const [args, env] of [[["--nats-creds", file], {}], [[], { NATS_CREDS: fromWindows }]] as const) {
     await using hub = await startWith(["hub", "--listen", "127.0.0.1:0", ...args, bus], env);
     await using sub = await startWith(["sub", "-v", "-m", "-n", "-f", "text", ...args, bus], env);
     assert.equal((await ollie(["pub", "-d", "red", ...args, bus, "color"], { env })).code, 0);
