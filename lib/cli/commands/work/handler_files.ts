@@ -20,6 +20,14 @@ import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
 import type { WorkerOptions } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, parseHandler } from "./handler.ts";
+import {
+  checkStartable,
+  decodeHead,
+  findOptionLines,
+  type Head,
+  HEAD_BYTES,
+  splitOptionLine,
+} from "./handler_options_line.ts";
 import { libc } from "./system.ts";
 
 /** Time between two reads of the directory, in milliseconds. */
@@ -27,16 +35,6 @@ const POLL_INTERVAL_MS = 1000;
 
 /** Time to wait before restarting a handler that has stopped with an error, in milliseconds. */
 const RESTART_DELAY_MS = 10_000;
-
-/** Maximum number of bytes and of lines that may contain the options. */
-const HEAD_BYTES = 4096;
-const HEAD_LINES = 10;
-
-/** A line with options. The marker of a comment has no letters and digits. */
-const OPTIONS_LINE = /^[^\p{L}\p{N}]*ollie:(.*?)(?:\*\/|-->)?\s*$/u;
-
-/** A word, which may be in quotes as for a shell. */
-const WORD = /'([^']*)'|"([^"]*)"|(\S+)/g;
 
 /** The names that editors, `patch` and package managers give to old, new and temporary copies of a file. */
 const BACKUP_NAME =
@@ -208,28 +206,27 @@ function readHandlerFile(path: string): Handler | undefined {
     return undefined;
   }
   if (!isSymlink && !isExecutable) {
-    if (isFile && readOptionLines(path).length > 0) {
+    if (isFile && findOptionLines(readHead(path)).length > 0) {
       throw new UsageError(`it is not executable; remedy: chmod +x ${path}`);
     }
     return undefined;
   }
   checkHandlerPath(path);
-  const options = readOptionLines(path);
+  const head = readHead(path);
+  checkStartable(head);
+  const options = findOptionLines(head);
   if (options.length === 0) {
     throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.>"');
   }
-  const words = Array.from(options.join(" ").matchAll(WORD), ([, single, double, plain]) => single ?? double ?? plain);
-  const { values, operands } = parseArgs(HANDLER_OPTIONS, words);
+  const { values, operands } = parseArgs(HANDLER_OPTIONS, options.flatMap(splitOptionLine));
   checkOperands(operands, 0);
   return parseHandler(values, [path]);
 }
 
-/** Returns the options in the first lines of a file. */
-function readOptionLines(path: string): string[] {
+function readHead(path: string): Head {
   using file = openRegularFile(path);
   const head = new Uint8Array(HEAD_BYTES);
-  const lines = new TextDecoder().decode(head.subarray(0, file.readSync(head) ?? 0)).split("\n", HEAD_LINES);
-  return lines.flatMap((line) => OPTIONS_LINE.exec(line)?.[1] ?? []);
+  return decodeHead(head.subarray(0, file.readSync(head) ?? 0));
 }
 
 /**

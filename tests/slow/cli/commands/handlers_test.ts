@@ -46,7 +46,10 @@ class Handlers implements AsyncDisposable {
 Deno.test("a handler works from the moment its file is added until it is removed", async () => {
   await using handlers = new Handlers();
   const { running, bus } = handlers;
-  const path = handlers.put("colors.sh", '#!/bin/sh\n# ollie: -g colors -e "color" -j 2\necho "$OLLIE_GROUP $(cat)"\n');
+  const path = handlers.put(
+    "colors.sh",
+    '#!/bin/sh\n# ollie: -g colors --event="color" -j 2\necho "$OLLIE_GROUP $(cat)"\n',
+  );
   assert.equal(await running.stderr.next(), `ollie work: ${path} works on the group colors`);
   await bus.publish("size", "1");
   await bus.publish("color", "red");
@@ -74,6 +77,8 @@ Deno.test("a file that others could change, or that has no options, is not run a
   const shared = handlers.put("shared", script, 0o775);
   const plain = handlers.put("plain", "#!/bin/sh\necho run\n");
   const wrong = handlers.put("wrong", "#!/bin/sh\n# ollie: -g g --job 2\n");
+  const open = handlers.put("open", "#!/bin/sh\n# ollie: -g g -e 'a\n");
+  const windows = handlers.put("windows", script.replaceAll("\n", "\r\n"));
   const still = handlers.put("still", script, 0o644);
   const target = handlers.put("notes", "to do\n", 0o644);
   const link = `${handlers.path}/handlers/link`;
@@ -83,6 +88,10 @@ Deno.test("a file that others could change, or that has no options, is not run a
     `or trust it with OLLIE_TRUSTED_PATHS=${shared} (in a program: trustPath)`,
     `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.>"`,
     `${wrong} is not run: unknown option --job; did you mean --jobs?`,
+    `${open} is not run: the quotes in 'a are not closed, are typographic, or need a shell; ` +
+    "write the value as in -e 'order.>'",
+    `${windows} is not run: it has CRLF line ends or a byte order mark; ` +
+    "save it as plain UTF-8 with LF, as dos2unix does",
     `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
     `${link} is not run: it is a symbolic link`,
   ];
