@@ -49,6 +49,9 @@ export const FORMAT_VIEW = `CREATE VIEW ollie_format AS SELECT ${FORMAT} AS numb
 /** The name that each store has in an error. */
 const SUBJECTS = { database: "it", directory: "work/" } as const;
 
+/** The remedy for a file that no step migrates. */
+const OLD_FORMAT_REMEDY = "copy the events to a new bus with the Ollie that wrote them";
+
 type Store = keyof typeof SUBJECTS;
 
 /** Returns the error for a file whose format cannot be changed while it is open. */
@@ -60,10 +63,20 @@ export function createInUseError(reason: string, path: string): DatabaseInUseErr
 /**
  * Returns the format of a file that has tables.
  *
- * @throws {UnusableDatabaseError} If the format is newer than {@linkcode FORMAT}.
+ * @throws {UnusableDatabaseError} If the format is newer than {@linkcode FORMAT}, or older than
+ *   {@linkcode FIRST_FORMAT}.
  */
 export function readFormat(sql: Sqlite, store: Store): number {
   const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
+  if (format < FIRST_FORMAT) {
+    throw new UnusableDatabaseError(
+      "unsupported",
+      `${
+        SUBJECTS[store]
+      } has format ${format}, which is too old: this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
+        OLD_FORMAT_REMEDY,
+    );
+  }
   if (format <= FORMAT) return format;
   throw createNewerFormatError(SUBJECTS[store], format, "restore a backup from before the migration");
 }
@@ -127,7 +140,11 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
       }
       sql.exec(`DROP VIEW IF EXISTS ollie_format; ${FORMAT_VIEW}; PRAGMA user_version = ${FORMAT}`);
       if (hasCurrentSchema(sql)) return;
-      const remedy = "if another program has changed them, undo that; otherwise restore a backup";
+      // A `work/` from before the first format records no number either.
+      const ifOlder = store === "directory" && format === FIRST_FORMAT
+        ? `if it has an earlier format, it is too old to migrate, so ${OLD_FORMAT_REMEDY}; `
+        : "";
+      const remedy = `${ifOlder}if another program has changed the tables, undo that; otherwise restore a backup`;
       throw new UnusableDatabaseError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
     });
   } catch (error) {

@@ -9,6 +9,7 @@ import { MAILS, readTables, STORES, unpackSample } from "./sample.ts";
 
 const REFUSED = [
   ["a newer format", "PRAGMA user_version = 99", /has format 99.*; upgrade Ollie/],
+  ["a format before the first", "PRAGMA user_version = 4", /has format 4, which is too old: .* from 7 on; copy/],
   ["tables that the steps do not mend", "DROP INDEX by_due", /has other tables than format 7/],
 ] as const;
 
@@ -29,6 +30,14 @@ for (const store of STORES) {
     });
   }
 }
+
+Deno.test("the refusal of a work/ without a number says that it may be too old", async () => {
+  using directory = temporaryDirectory();
+  const { address, file } = unpackSample(FIRST_FORMAT, "directory", directory.path);
+  runSql(file, "DROP INDEX by_due").close();
+  await using bus = await openRawBus(address);
+  await assert.rejects(bus.ping(), /if it has an earlier format, it is too old to migrate/);
+});
 
 Deno.test("no bus is migrated, and no index replaced, until its other connection has closed", async () => {
   // The refusals wait together.
