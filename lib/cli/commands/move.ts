@@ -4,6 +4,7 @@
  * @module
  */
 import { DirectoryOrigin } from "../../backends/directory/move_origin.ts";
+import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { describeError } from "../../backends/sqlite/files.ts";
 import { openDatabaseOrigin } from "../../backends/sqlite/move_origin.ts";
@@ -13,6 +14,7 @@ import { parseDatabasePath } from "../../core/bus/address.ts";
 import type { BusLocation } from "../../core/bus/backend.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { getParentDirectory } from "../../platform/files/paths.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { inspectPath } from "../../platform/files/trust.ts";
 import { copyPermissions, inheritPermissions, type Permissions, STICKY_BIT } from "../../platform/files/writer.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -82,6 +84,8 @@ export async function run(args: readonly string[]): Promise<number> {
     ? await importModule(new URL("../../backends/nats/move/target.ts", import.meta.url))
     : undefined;
   const isDirectory = findBackend(from).name === "directory";
+  // The mode of `events/` decides who may use the new bus, and a backup may have dropped that directory.
+  if (isDirectory) ensureBusDirectory(new PinnedPath(location.path));
   const permissions = choosePermissions(location, isDirectory);
   await confineIfExposed([...listWrittenFiles(from), ...listWrittenFiles(to, { creates: true, permissions })]);
   dropPermissionsExcept("read", "write", ...listRequiredPermissions(await findBackend(to).access(to)));

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isBusDirectory } from "../../backends/directory/presence.ts";
 import { checkDirectorySupport, isPath, quoteAddress } from "../../core/bus/address.ts";
 import { quoteShellWord } from "../../platform/encoding/printable.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
@@ -123,7 +124,7 @@ export function resolveAddress(address: string): string {
 }
 
 function requireCurrentBus(): string {
-  if (!isMissingDirectory("events")) return ".";
+  if (!isMissingDirectory("events") || isBusDirectory(".")) return ".";
   throw new UsageError(`the current directory is not a bus: name one, such as /tmp/a, or set $${BUS_VARIABLE}`);
 }
 

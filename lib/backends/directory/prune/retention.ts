@@ -14,7 +14,7 @@ import type { EventIndex } from "../index/event_index.ts";
 import { refreshIndex } from "../index/listing.ts";
 import { findSharedIndexPath } from "../index/open.ts";
 import { MTIME_GRANULARITY_MS } from "../layout.ts";
-import { isBusDirectory } from "../presence.ts";
+import { hasEventsDirectory } from "../presence.ts";
 import type { DirectoryReader } from "../reader.ts";
 import { type IndexCache, pruneOnce } from "./prune.ts";
 
@@ -34,7 +34,7 @@ export class DirectoryTarget implements RetentionTarget {
   }
 
   exists(): boolean {
-    return this.#reader.follower.isFollowing || isBusDirectory(this.#bus.path);
+    return this.#reader.follower.isFollowing || hasEventsDirectory(this.#bus.path);
   }
 
   readVersion(): number | undefined {

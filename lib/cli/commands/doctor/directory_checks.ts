@@ -14,7 +14,7 @@ import {
   statEvent,
   type Subdirectory,
 } from "../../../backends/directory/layout.ts";
-import { isBusDirectory } from "../../../backends/directory/presence.ts";
+import { hasEventsDirectory, isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { DATABASE_FILE, SharedDatabase } from "../../../backends/directory/work/database.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
@@ -91,6 +91,15 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
   const movedTo = readFence(path);
   if (movedTo !== undefined) return [problem("bus", `${path} has moved to ${movedTo}`, "use that address")];
   const permissions = await checkPermissions(path, facts.account);
+  if (!hasEventsDirectory(path)) {
+    const missing = note(
+      "events",
+      "events/ is missing, so the bus has no events; the next event creates it",
+      "some backups drop empty directories; if the bus should have events, restore events/",
+    );
+    return [ok("bus", `${path} is a bus`), missing, permissions, checkIdentity(path), await checkWork(path, facts)]
+      .filter((finding) => finding !== undefined);
+  }
   const isReadable = hasRights("x", facts.rights["."]) && hasRights("rx", facts.rights.events);
   if (!isReadable && permissions.level === "problem") return [permissions];
   if (!isReadable) {
@@ -106,6 +115,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     await checkIndex(path),
     await checkWork(path, facts),
     await checkSize(path),
+    await checkNames(path),
     await checkSidecars(path),
     await checkClock(path),
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
@@ -243,6 +253,25 @@ async function checkSize(path: string): Promise<Finding | undefined> {
     "size",
     `with no subscriber or server to update the index, a reader must list all ${count} files after each new event`,
     LARGE_DIRECTORY_REMEDY,
+  );
+}
+
+/** Looks for files in `events/` that readers skip because of their names. */
+async function checkNames(path: string): Promise<Finding | undefined> {
+  let count = 0;
+  let example = "";
+  for await (const { name, isDirectory } of Deno.readDir(`${path}/events`)) {
+    // Hidden files are those of other tools, such as `.gitkeep` and the temporary files of rsync.
+    if (isDirectory || name.startsWith(".") || isEventName(name)) continue;
+    if (count++ === 0) example = name;
+  }
+  if (count === 0) return undefined;
+  return problem(
+    "names",
+    `files in events/ do not have an event's name, so no subscriber receives them: ${count}, ` +
+      `such as ${JSON.stringify(example)}`,
+    "if a copy through Windows, exFAT or SMB has replaced their colons, restore those, also in headers/ and via/; " +
+      "move other files out of events/",
   );
 }
 
