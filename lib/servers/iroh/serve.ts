@@ -165,7 +165,7 @@ async function authenticateClient(incoming: Incoming, secret: string): Promise<I
 const GROUP_AND_OTHER_BITS = 0o077;
 
 /** The key as it is in the file. */
-const KEY_PATTERN = /^[\da-f]{64}(?:\r?\n)?$/;
+const KEY_PATTERN = /^\s*[\da-f]{64}\s*$/;
 
 /**
  * Reads a key file. If it is missing, creates it with a new key.

@@ -29,3 +29,16 @@ Deno.test("only the owner of a key file may read it", async () => {
     await assert.rejects(serveOnce, /other users may read it/);
   }
 });
+
+Deno.test("a key file that an editor has saved again keeps its key", async () => {
+  using directory = temporaryDirectory();
+  const options = { hostname: "127.0.0.1", keyFile: `${directory.path}/key` };
+  const readSecret = async () => {
+    await using iroh = await serveIroh({ accept() {} }, options);
+    return new URL(iroh.address).username;
+  };
+  const secret = await readSecret();
+  assert(secret);
+  Deno.writeTextFileSync(options.keyFile, `\ufeff${Deno.readTextFileSync(options.keyFile).trim()} \r\n\r\n`);
+  assert.equal(await readSecret(), secret);
+});
