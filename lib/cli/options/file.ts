@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { TextOptions } from "../../platform/files/text_file.ts";
 import { readTrustedFile } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
@@ -11,12 +12,16 @@ import { CommandError } from "../errors.ts";
  * Reads a file that an option names.
  *
  * @param option the option, such as `--tokens`, for the error
- * @param name the path as the user has written it
+ * @param options `name` is the path as the user has written it
  * @throws {CommandError} If the file cannot be read, or another user may have planted it.
  */
-export async function readOptionFile(option: string, path: string, name = path): Promise<string> {
+export async function readOptionFile(
+  option: string,
+  path: string,
+  { name = path, isLossy }: TextOptions & { readonly name?: string } = {},
+): Promise<string> {
   try {
-    return await readTrustedFile(path);
+    return await readTrustedFile(path, { isLossy });
   } catch (error) {
     throw new CommandError(`cannot read ${option} ${name}: ${errorReason(error)}`, { cause: error });
   }

@@ -139,7 +139,7 @@ export class ServerFileReader {
     // A pipe, as from `<(COMMAND)`, would be empty the second time.
     if (state.text !== undefined && state.isPipe) return { file, text: state.text };
     try {
-      state.text = await readOptionFile(`--${flag}`, state.path, file);
+      state.text = await readOptionFile(`--${flag}`, state.path, { name: file, isLossy: flag === "tokens" });
       state.isPipe ??= tryOrUndefined(() => !Deno.statSync(state.path).isFile);
     } catch (error) {
       if (state.text === undefined || isOutOfDescriptors(error)) throw error;

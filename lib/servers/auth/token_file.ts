@@ -79,7 +79,7 @@ async function rewriteTokenFile(path: string, change: (text?: string, info?: Fil
   using file = await openLocked(target);
   if (file !== undefined) confirmPath(target, file);
   const oldInfo = file?.statSync();
-  const oldText = file && await readText((buffer) => file.readSync(buffer));
+  const oldText = file && await readText((buffer) => file.readSync(buffer), { isLossy: true });
   const text = change(oldText, oldInfo);
   if (text === oldText) return;
   if (measureUtf8(text) > MAX_TEXT_FILE_BYTES) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { MAX_TEXT_FILE_BYTES } from "../../../lib/platform/files/text_file.ts";
-import { ollie, OLLIE_IN_SHELL, shell } from "../../support/ollie.ts";
+import { ollie, OLLIE_IN_SHELL, shell, startListening } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -33,7 +33,6 @@ for (
   const [encoding, bytes] of Object.entries({
     "UTF-16": Buffer.from("\ufeff# secret\r\n", "utf16le"),
     "UTF-16 without a byte order mark": Buffer.from("# secret\r\n", "utf16le"),
-    "Latin-1": Buffer.from("# päss\n", "latin1"),
   })
 ) {
   Deno.test(`a file in ${encoding} is refused, and stays as it is`, async () => {
@@ -43,6 +42,20 @@ for (
     assert(bytes.equals(Deno.readFileSync(`${directory.path}/file`)));
   });
 }
+
+Deno.test("a file in Latin-1 is refused, except for the comments of a token file", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/file`;
+  const write = (text: string) => Deno.writeFileSync(file, Buffer.from(text, "latin1"), { mode: 0o600 });
+  write("päss ann all\n");
+  await assertRefused(READERS, "file", directory.path, /it is not text in UTF-8; save /);
+  write("# für Ann\nsecret ann all\n");
+  const { running, address } = await startListening("hub", ["-l", "0", "--tokens", file, "mem:"]);
+  await using _hub = running;
+  const response = await fetch(`${address}/pub/a`, { method: "POST", headers: { authorization: "Bearer secret" } });
+  assert.equal(response.status, 200, await response.text());
+  assert.equal((await callOllie(["token", "revoke", file, "ann"])).code, 0);
+});
 
 Deno.test("a file past the limit is refused, also if it has no end", async () => {
   using directory = temporaryDirectory();
