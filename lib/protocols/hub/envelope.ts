@@ -47,7 +47,7 @@ export interface Envelope extends EventOptions {
    */
   readonly payload: unknown;
   /** The bytes of the payload in base64, where the JSON value does not determine them. */
-  readonly payload_base64?: unknown;
+  readonly payload_base64?: string;
   /** The exact text of the payload, in place of the JSON value. */
   readonly payload_text?: unknown;
   /** Milliseconds for which the client has queued the event. The hub subtracts them from the time to live. */
@@ -120,7 +120,8 @@ export function parseEnvelope(text: string): Envelope {
   const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = { type, id, payload: payload ?? null };
   Object.assign(envelope, parseEventOptions(fields, refuseField, at === undefined ? OWN_FIELDS : DELIVERY_FIELDS));
   if (payload_text !== undefined) envelope.payload_text = payload_text;
-  if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
+  if (typeof payload_base64 === "string") envelope.payload_base64 = payload_base64;
+  else if (payload_base64 !== undefined) refuseField("payload_base64", "is not base64");
   if (typeof age_ms === "number" && age_ms >= 0) envelope.age_ms = age_ms;
   else if (age_ms !== undefined) throw new EnvelopeError('"age_ms" takes a number of milliseconds');
   if (follows === null || typeof follows === "number") envelope.follows = follows;

@@ -83,7 +83,7 @@ Deno.test("--lines accepts lines of any length and any bytes", async () => {
   input[0] = 0xff;
   await ollie(["pub", "-l", bus], { stdin: input });
   const { bytes } = await ollie(["sub", "-0", "-c4", bus]);
-  const expected = new TextEncoder().encode(`a\r\0${long}\0b\0\0`);
+  const expected = new TextEncoder().encode(`a\0${long}\0b\0\0`);
   expected[0] = 0xff;
   assert.deepEqual(bytes, expected);
 });

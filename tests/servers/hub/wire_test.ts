@@ -341,7 +341,7 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"color","id":7,"payload":1}', /"id" takes a string/],
   ['{"type":"color"}', /needs a "payload"/],
   ['{"type":"color","payload_base64":"?"}', /"payload_base64" is not base64/, "color"],
-  ['{"type":"color","payload_base64":7}', /"payload_base64" is not base64/, "color"],
+  ['{"type":"color","payload_base64":7}', /"payload_base64" is not base64/],
   ['{"type":"__color","payload":1,"ref":"x"}', /the type "__color" is reserved/, undefined, "x"],
   ['{"type":"__error","payload":{"reason":"you"}}', /the type "__error" is reserved/],
   ['{"type":"__published","payload":{}}', /the type "__published" is reserved/],
