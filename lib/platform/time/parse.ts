@@ -159,16 +159,6 @@ export function normalizeTime(text: string): string | undefined {
 }
 
 /**
- * Parses when an event is due.
- *
- * @param text a time, or a duration after now, such as `10m`
- * @returns the time in the form of `formatTime`; `undefined` if the text is neither a time nor a duration
- */
-export function parseDue(text: string): string | undefined {
-  return parseTime(text, "future");
-}
-
-/**
  * Restores the + of a time's offset or zone, which a URL's query turns into a space. The other spaces stay, so
  * `2026-12-01+08:00+01` and `1h+30m` both work in a URL.
  */

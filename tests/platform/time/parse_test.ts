@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "../../../lib/conformance/model/fast_check.ts";
-import { normalizeTime, parseDue, resolveTime, restoreOffsetSign } from "../../../lib/platform/time/parse.ts";
+import { normalizeTime, parseTime, resolveTime, restoreOffsetSign } from "../../../lib/platform/time/parse.ts";
 
 const ROLES = ["absolute", "future", "start", "end"] as const;
 
@@ -49,7 +49,7 @@ Deno.test("a period's bound outside the years of events is the nearest time, and
   ];
   for (const [text, time] of bounds) {
     assert.deepEqual([resolveTime(text, "start"), resolveTime(text, "end")], [time, time]);
-    assert.deepEqual([normalizeTime(text), parseDue(text)], [undefined, undefined]);
+    assert.deepEqual([normalizeTime(text), parseTime(text, "future")], [undefined, undefined]);
   }
 });
 
@@ -94,7 +94,7 @@ Deno.test("a long text is refused in linear time", () => {
   // In quadratic time, each of these would take minutes or hours.
   for (const start of ["", "2026-01-01 00:00:00.", "2026-01-01["]) {
     for (const filler of ["1", " ", ":", "[", "1 "]) {
-      assert.equal(parseDue(restoreOffsetSign(`${start}${filler.repeat(1_000_000)}!`)), undefined);
+      assert.equal(parseTime(restoreOffsetSign(`${start}${filler.repeat(1_000_000)}!`), "future"), undefined);
     }
   }
 });
