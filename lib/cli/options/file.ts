@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { TextOptions } from "../../platform/files/text_file.ts";
-import { readTrustedFile } from "../../platform/files/trust.ts";
+import { readTrustedFile, type TextOptions } from "../../platform/files/text_file.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 

@@ -5,6 +5,7 @@
  */
 import { concatBytes, formatSize } from "../encoding/bytes.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
+import { checkPath, confirmPath, resolveParentSegments } from "./trust.ts";
 
 /** Maximum bytes of such a file. It holds 250,000 tokens, and a system's CA bundle has less than 1 MiB. */
 export const MAX_TEXT_FILE_BYTES = 32 * 1024 * 1024;
@@ -16,6 +17,20 @@ const CHUNK_BYTES = 64 * 1024;
 export interface TextOptions {
   /** Whether U+FFFD stands for bytes that are not UTF-8, since the parser reports them by line. `@default {false}` */
   readonly isLossy?: boolean;
+}
+
+/**
+ * Reads a file whose content Ollie trusts, such as tokens or a key. It may be a pipe.
+ *
+ * @throws {UntrustedPathError} As {@linkcode checkPath} does.
+ * @throws {Error} As {@linkcode readText} does.
+ */
+export async function readTrustedFile(path: string, options?: TextOptions): Promise<string> {
+  // To open a planted pipe would block.
+  checkPath(path, "read");
+  using file = await Deno.open(resolveParentSegments(path));
+  confirmPath(path, file, "read");
+  return await readText((buffer) => file.read(buffer), options);
 }
 
 /**

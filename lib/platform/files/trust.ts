@@ -9,7 +9,6 @@ import { createSystemError, hasCode, tryOrUndefined } from "../runtime/errors.ts
 import { type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
-import { readText, type TextOptions } from "./text_file.ts";
 import {
   createDirectories,
   GROUP_WRITE,
@@ -264,20 +263,6 @@ export function confirmPath(userPath: string, file?: OpenFile, use: PathUse = "w
   if (isRemoved || isReplaced) {
     throw createSystemError("NotFound", "another process has removed or replaced it; try again");
   }
-}
-
-/**
- * Reads a file whose content Ollie trusts, such as tokens or a key. It may be a pipe.
- *
- * @throws {UntrustedPathError} As {@linkcode checkPath} does.
- * @throws {Error} As {@linkcode readText} does.
- */
-export async function readTrustedFile(path: string, options?: TextOptions): Promise<string> {
-  // To open a planted pipe would block.
-  checkPath(path, "read");
-  using file = await Deno.open(resolveParentSegments(path));
-  confirmPath(path, file, "read");
-  return await readText((buffer) => file.read(buffer), options);
 }
 
 /**

@@ -8,7 +8,8 @@ import { bindEndpoint, formatIrohError, IrohStream } from "../../backends/iroh/e
 import { type Endpoint, type Incoming, loadIroh } from "../../backends/iroh/library.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
-import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { readTrustedFile } from "../../platform/files/text_file.ts";
+import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { loadBuiltinModule } from "../../platform/runtime/node.ts";

@@ -1,7 +1,6 @@
 /** The reader of the text files that users name. */
 import assert from "node:assert/strict";
-import { MAX_TEXT_FILE_BYTES, readText } from "../../../lib/platform/files/text_file.ts";
-import { readTrustedFile } from "../../../lib/platform/files/trust.ts";
+import { MAX_TEXT_FILE_BYTES, readText, readTrustedFile } from "../../../lib/platform/files/text_file.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a text file may be as large as the limit, and no larger", async () => {
