@@ -13,7 +13,7 @@ export const MAX_TEXT_FILE_BYTES = 32 * 1024 * 1024;
 /** Bytes of one read, which is the capacity of a pipe on Linux. */
 const CHUNK_BYTES = 64 * 1024;
 
-/** Options of {@linkcode readText}. */
+/** Options of {@linkcode readFileText}. */
 export interface TextOptions {
   /** Whether U+FFFD stands for bytes that are not UTF-8, since the parser reports them by line. `@default {false}` */
   readonly isLossy?: boolean;
@@ -23,14 +23,14 @@ export interface TextOptions {
  * Reads a file whose content Ollie trusts, such as tokens or a key. It may be a pipe.
  *
  * @throws {UntrustedPathError} As {@linkcode checkPath} does.
- * @throws {Error} As {@linkcode readText} does.
+ * @throws {Error} As {@linkcode readFileText} does.
  */
 export async function readTrustedFile(path: string, options?: TextOptions): Promise<string> {
   // To open a planted pipe would block.
   checkPath(path, "read");
   using file = await Deno.open(resolveParentSegments(path));
   confirmPath(path, file, "read");
-  return await readText((buffer) => file.read(buffer), options);
+  return await readFileText((buffer) => file.read(buffer), options);
 }
 
 /**
@@ -41,7 +41,7 @@ export async function readTrustedFile(path: string, options?: TextOptions): Prom
  * @throws {Error} If the file is not UTF-8, or has more than {@linkcode MAX_TEXT_FILE_BYTES}. The message is
  *   `REASON; REMEDY`, and quotes nothing of the file.
  */
-export async function readText(
+export async function readFileText(
   read: (buffer: Uint8Array) => number | null | Promise<number | null>,
   { isLossy = false }: TextOptions = {},
 ): Promise<string> {

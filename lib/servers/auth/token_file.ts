@@ -6,7 +6,7 @@
  */
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { openLocked, writeLocked } from "../../platform/files/locked_file.ts";
-import { MAX_TEXT_FILE_BYTES, readText } from "../../platform/files/text_file.ts";
+import { MAX_TEXT_FILE_BYTES, readFileText } from "../../platform/files/text_file.ts";
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
@@ -79,7 +79,7 @@ async function rewriteTokenFile(path: string, change: (text?: string, info?: Fil
   using file = await openLocked(target);
   if (file !== undefined) confirmPath(target, file);
   const oldInfo = file?.statSync();
-  const oldText = file && await readText((buffer) => file.readSync(buffer), { isLossy: true });
+  const oldText = file && await readFileText((buffer) => file.readSync(buffer), { isLossy: true });
   const text = change(oldText, oldInfo);
   if (text === oldText) return;
   if (measureUtf8(text) > MAX_TEXT_FILE_BYTES) {

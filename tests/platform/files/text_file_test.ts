@@ -1,6 +1,6 @@
 /** The reader of the text files that users name. */
 import assert from "node:assert/strict";
-import { MAX_TEXT_FILE_BYTES, readText, readTrustedFile } from "../../../lib/platform/files/text_file.ts";
+import { MAX_TEXT_FILE_BYTES, readFileText, readTrustedFile } from "../../../lib/platform/files/text_file.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a text file may be as large as the limit, and no larger", async () => {
@@ -15,7 +15,7 @@ Deno.test("a text file may be as large as the limit, and no larger", async () =>
 
 Deno.test("a text keeps its characters and loses its byte order mark when it arrives byte by byte", async () => {
   const bytes = [...new TextEncoder().encode("\ufeffpäss 🔑\r\n")];
-  const text = await readText((buffer) => {
+  const text = await readFileText((buffer) => {
     const next = bytes.splice(0, 1);
     buffer.set(next);
     return next.length || null;

@@ -22,7 +22,7 @@ import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../..
 import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
-import { OPTION_NAMES, parseQueryOptions } from "./publish_query.ts";
+import { parseQueryOptions, QUERY_OPTIONS } from "./publish_query.ts";
 import { extractQuery, extractWebhookHeaders, hasWebhookHeader, QUERY_HEADER } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
 
@@ -70,7 +70,7 @@ export async function readPublishRequest(
   // On a hub without tokens, `?token=any` is not a secret, and a value such as "Germany" must stay.
   const token = visitor.name === undefined ? undefined : urlToken || readHeaderToken(request);
   // A webhook also keeps the options, since its sender may have its own meaning for such a name, or sign the URL.
-  const sentQuery = extractQuery(request.url, token, isWebhook ? [] : OPTION_NAMES);
+  const sentQuery = extractQuery(request.url, token, isWebhook ? [] : QUERY_OPTIONS);
   const sent = isWebhook
     ? extractWebhookHeaders(fields, sentQuery, token, verifiedScheme !== undefined)
     : { ...toEventHeaders(fields), ...sentQuery !== "" && { [QUERY_HEADER]: sentQuery } };

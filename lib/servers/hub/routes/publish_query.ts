@@ -9,7 +9,7 @@ import { PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 
 /** The fields of an event that a query can have. */
-export const OPTION_NAMES: readonly string[] = Object.keys(PUBLISH.query.entries);
+export const QUERY_OPTIONS: readonly string[] = Object.keys(PUBLISH.query.entries);
 
 /**
  * Parses the options in a query. Other parameters, such as `time`, belong to the sender.
@@ -18,7 +18,7 @@ export const OPTION_NAMES: readonly string[] = Object.keys(PUBLISH.query.entries
  * @throws {HttpError} If a value is invalid, or a name is a near miss.
  */
 export function parseQueryOptions(query: Input<typeof PUBLISH>["query"], isWebhook = false): EventOptions {
-  const isOption = (name = "") => OPTION_NAMES.includes(name);
+  const isOption = (name = "") => QUERY_OPTIONS.includes(name);
   const names = Object.keys(query);
   // Elsewhere, `key=` is often a credential. As an idempotency key, it would drop each further event.
   const keyName = isWebhook ? undefined : names.find((name) => findIntendedField(name) === "key");
