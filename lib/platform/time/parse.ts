@@ -45,7 +45,7 @@ const ZONE = /\[([\w+:/-]{1,64})\]/.source;
 const TIME_PATTERN = new RegExp(`^(?=\\d)(?:${DATE})?(?:${TIME_OF_DAY}(?:${OFFSET})?)?(?:${ZONE})?$`, "i");
 
 /** The start of the year 10000, whose five digits fit neither the ids nor the order of times. */
-const YEAR_10000_MS = 253_402_300_800_000;
+export const YEAR_10000_MS = 253_402_300_800_000;
 const LAST_TIME = "9999-12-31T23:59:59.999999999Z";
 
 /** Maximum delay in milliseconds: a hundred years, so that each date is valid, and fits in the nanoseconds of NATS. */

@@ -7,12 +7,9 @@
  */
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
-import { normalizeTime, parseTime, restoreOffsetSign } from "../../platform/time/parse.ts";
+import { normalizeTime, parseTime, restoreOffsetSign, YEAR_10000_MS } from "../../platform/time/parse.ts";
 import { getLocalTimeZone } from "../../platform/time/zone.ts";
 import { NtfyError } from "./error.ts";
-
-/** The start of the year 10000, in milliseconds since 1970. An event cannot have a later time. */
-const MAX_TIME_MS = Date.UTC(10_000, 0);
 
 /** Maximum characters of a time. A longer text would make the expression below slow. */
 const MAX_CHARACTERS = 64;
@@ -35,7 +32,7 @@ export function parseDelay(text: string): string {
   const epochMs = duration?.hasUnit
     ? now + duration.milliseconds
     : parseUnixTime(text) ?? parseNextOccurrence(words, new Date(now));
-  const due = epochMs !== undefined && epochMs < MAX_TIME_MS
+  const due = epochMs !== undefined && epochMs < YEAR_10000_MS
     ? formatEpochMs(epochMs)
     : normalizeTime(restoreOffsetSign(text));
   // A client that names the present second is not late.

@@ -5,8 +5,7 @@
  * @module
  */
 import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../../core/bus/delayed.ts";
-import type { EventParts } from "../../../core/event/event.ts";
-import { toUtf8Payload } from "../../../core/event/event.ts";
+import { type EventParts, toUtf8Payload } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";

@@ -11,8 +11,8 @@ import { encodeTopic } from "../../../core/event/topic.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
+import { DAY_MS } from "../../../platform/time/zone.ts";
 
-const DAY_MS = 24 * 60 * 60 * 1000;
 const DAY_LENGTH = "2026-12-07".length;
 const SECOND_LENGTH = "2026-12-07T12:34:56".length;
 
