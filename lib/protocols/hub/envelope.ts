@@ -187,7 +187,7 @@ export function decodeEnvelopePayload({ payload, payload_base64, headers }: Part
 /**
  * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
  * {@linkcode decodeEnvelopeContent} would not return the same bytes, `payload_base64` has them as well. That is so for
- * bytes that are not UTF-8, and for JSON with white space, which the hub removes.
+ * bytes that are not UTF-8, and for JSON with a byte order mark or with white space, which the hub removes.
  *
  * @param encoding the encoding of the payload `@default {"auto"}`
  * @returns the text of a frame
