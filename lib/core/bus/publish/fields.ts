@@ -108,33 +108,36 @@ const FIELDS = /* @__PURE__ */ createFieldTable();
 
 /**
  * The names that people write in place of a field: those of the library's options, of `ollie pub`, and of other
- * brokers. To ignore one would publish another event than its publisher means.
+ * brokers. To ignore one would publish another event than its publisher means. They lack `_` and `-` here.
  */
-const NEAR_MISSES: { readonly [Name in FieldName]?: RegExp } = {
-  due: /due|delay|(run|deliver|publish|send|scheduled?)[-_]?(at|in|after)$|at$|in$/,
-  ttl: /ttl|time[-_]?to[-_]?live|expir(?!es_in_ms$)/,
-  cron: /cron|schedule$/,
-  tz: /tz$|(time[-_]?)?zone$/,
-  key: /key$|idempoten|dedup/,
-  priority: /prio$|prior[it]/,
-  retain: /retain(ed)?$/,
-  headers: /headers?$/,
-  time: /time$/,
-  original_time: /original[-_]?time$/,
+const NEAR_MISSES: { readonly [Name in FieldName]?: readonly string[] } = {
+  due: ["due", "delay", "at", "in", "runat", "sendat", "deliverat", "publishat", "scheduledat", "notbefore"],
+  ttl: ["ttl", "timetolive", "expire", "expires", "expiry", "expiration"],
+  cron: ["cron", "cronexpression", "schedule"],
+  tz: ["tz", "timezone"],
+  key: ["key", "idempotencykey", "dedupkey", "dedupekey", "deduplicationkey", "deduplicationid"],
+  priority: ["priority", "prio", "jobpriority"],
+  retain: ["retain", "retained"],
+  headers: ["headers", "header"],
+  time: ["time"],
+  original_time: ["originaltime"],
 };
 
-/** Joins the near misses, since a message can have a hundred thousand names. Each matches at the start, in any case. */
-function createNearMissPattern(): RegExp {
-  const groups = Object.entries(NEAR_MISSES).map(([name, { source }]) => `(?<${name}>${source})`);
-  return new RegExp(`^(?:${groups.join("|")})`, "i");
+/** The end of a name such as `delayMs`, `ttl_seconds` or `expires_at`. */
+const UNIT_SUFFIX = /(?:ms|millis|secs?|seconds|minutes|at|in|date|time)$/;
+
+/** Maps each near miss to its field. A message can have a hundred thousand names. */
+function indexNearMisses(): ReadonlyMap<string, FieldName> {
+  const names = Object.keys(NEAR_MISSES).filter(isFieldName);
+  return new Map(names.flatMap((name) => NEAR_MISSES[name]?.map((miss) => [miss, name] as const) ?? []));
 }
 
-const NEAR_MISS_PATTERN = /* @__PURE__ */ createNearMissPattern();
+const FIELDS_BY_NEAR_MISS = /* @__PURE__ */ indexNearMisses();
 
 /** Returns the field that an unknown name probably means; `undefined` if it is not near any. */
 export function findIntendedField(name: string): FieldName | undefined {
-  const groups = NEAR_MISS_PATTERN.exec(name)?.groups;
-  return groups && Object.keys(groups).filter(isFieldName).find((field) => groups[field] !== undefined);
+  const letters = name.toLowerCase().replace(/[-_]/g, "");
+  return FIELDS_BY_NEAR_MISS.get(letters) ?? FIELDS_BY_NEAR_MISS.get(letters.replace(UNIT_SUFFIX, ""));
 }
 
 /**

@@ -116,6 +116,8 @@ Deno.test("each interface for JSON takes the fields of a job, an exact text, and
   const job = { group: "g", state: "dead", failures: 6, worker: "w", since: "2020", reason: "r", attempts: [] };
   for (const [name, publish] of Object.entries(publishers)) {
     assert.deepEqual(await scene.observe(publish, job), published(), name);
+    const others = { expires_in_ms: 5, duet: 1, priority_label: "high", zone: "a" };
+    assert.deepEqual(await scene.observe(publish, others), published(), name);
     assert.deepEqual(await scene.observe(publish, { payload_text: "1.10" }), published(undefined, "1.10"), name);
     assert.deepEqual(await scene.observe(publish, { headers: { Lang: "en" } }), published({ lang: "en" }), name);
     assert.equal((await scene.observe(publish, { time: "2020-01-01T00:00Z" })).events[0].isOld, true, name);
