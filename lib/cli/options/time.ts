@@ -45,7 +45,7 @@ function parseOption(text: string, option: string, role: TimeRole, start?: strin
   if (time !== undefined) throw new UsageError(`cannot use ${option} ${JSON.stringify(text)}: ${time.reason}`);
   const direction = role === "future" ? "from now" : "ago";
   throw new UsageError(
-    `${option} takes a time such as 18:00, 2026-12-24T18:00 or 10m (${direction}), not ${JSON.stringify(text)}`,
+    `${option} takes a time such as 18:00, 2099-12-24T18:00 or 10m (${direction}), not ${JSON.stringify(text)}`,
   );
 }
 

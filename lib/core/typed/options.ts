@@ -32,7 +32,7 @@ const PUBLISH_RULES: OptionRules<PublishOptions> = {
     accepts: (value) => typeof value === "number" && value >= 0 && value <= MAX_DELAY_MS,
   },
   due: {
-    expected: "a valid Date, or a string such as '2026-12-24T18:00Z'",
+    expected: "a valid Date, or a string such as '2099-12-24T18:00Z'",
     // Not `instanceof`: fake timers replace the class.
     accepts: (value) => typeof value === "string" || (isRecord(value) && "getTime" in value && !isNaN(Number(value))),
   },

@@ -82,11 +82,11 @@ Deno.test("contradictory options are refused with the reason", () => {
     [{ last: "0" }, '--last takes a whole number from 1, not "0"'],
     [
       { since: "10" },
-      '--since takes a time such as 18:00, 2026-12-24T18:00 or 10m (ago), not "10"',
+      '--since takes a time such as 18:00, 2099-12-24T18:00 or 10m (ago), not "10"',
     ],
     [
       { until: "tomorrow" },
-      '--until takes a time such as 18:00, 2026-12-24T18:00 or 10m (ago), not "tomorrow"',
+      '--until takes a time such as 18:00, 2099-12-24T18:00 or 10m (ago), not "tomorrow"',
     ],
   ];
   for (const [options, message] of mistakes) {

@@ -78,6 +78,12 @@ Deno.test("a secret file in quotes is refused", async () => {
   await assertRefused(lines, "file", directory.path, /is in quotes; write it without them/);
 });
 
+Deno.test("a webhook's secret file with a second line is refused", async () => {
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/file`, "# GitHub\ns3cret\n");
+  await assertRefused(["token add tokens ann --pub a --secret-file FILE"], "file", directory.path, /has several lines/);
+});
+
 Deno.test("a hub reports an empty certificate", async () => {
   using directory = temporaryDirectory();
   Deno.writeTextFileSync(`${directory.path}/empty`, "");

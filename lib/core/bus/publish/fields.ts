@@ -173,7 +173,7 @@ function isFieldName(name: string): name is FieldName {
 }
 
 function describeWrongValue(name: FieldName, value: unknown): string {
-  const reason = FIELDS[name].explain?.(value);
+  const reason = value === null ? "leave the field out" : FIELDS[name].explain?.(value);
   return `takes ${FIELDS[name].expected}, not ${quoteValue(value)}${reason === undefined ? "" : `: ${reason}`}`;
 }
 

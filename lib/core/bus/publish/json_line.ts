@@ -57,7 +57,8 @@ export function decodeEventLines(bytes: Uint8Array, contentType = ""): string {
   const text = readText(bytes, { "content-type": contentType });
   if (text !== undefined) return text.replace(/^\ufeff/, "");
   throw new EventLineError(
-    "this is not UTF-8: convert the text, as iconv -f UTF-16 -t UTF-8 does, or put binary data into payload_base64",
+    "this is not UTF-8: convert it from its encoding, such as WINDOWS-1252 or UTF-16, with iconv -f ENCODING -t UTF-8; " +
+      "put binary data into payload_base64",
   );
 }
 

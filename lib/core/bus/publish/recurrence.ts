@@ -34,7 +34,10 @@ export function resolveRecurrence(
 ): Recurrence | undefined {
   if (cron === undefined) {
     if (timeZone === undefined) return undefined;
-    throw createRecurrenceError(topic, "it has a time zone but no cron expression; add one, or leave out the zone");
+    const remedy = due === undefined
+      ? "leave out the zone"
+      : "put the zone into the due time, as in 18:00[Europe/Berlin]";
+    throw createRecurrenceError(topic, `it has a time zone but no cron expression; add one, or ${remedy}`);
   }
   if (due !== undefined || time !== undefined) {
     throw createRecurrenceError(

@@ -244,7 +244,8 @@ export const CHECK_WEBHOOK = {
   tag: "events",
   summary: "Check a webhook's URL, without publishing",
   description: "Some senders save a URL only if `GET` or `HEAD` gets 200. A `GET` counts as such a check if it " +
-    "has `token=` or Basic authentication, and no header of a webhook. The hub checks neither token nor topic.",
+    "has `token=` or Basic authentication, no header of a webhook, and no parameter that would " +
+    "become the header `query`. The hub checks neither token nor topic.",
   security: "none",
   params: TOPIC_PATH,
   responses: { 200: { description: "A reminder to use `POST`.", content: TEXT_CONTENT } },

@@ -69,7 +69,8 @@ export function extractQuery(url: string, token: string | undefined, omitted: re
     if (name === undefined || omitted.includes(name)) return false;
     // As the name of a header, `api_key` and `apiKey` are `api-key`.
     const words = name.replace(/(?<=[a-z])(?=[A-Z])|_/g, "-").toLowerCase();
-    return !isCredentialName(words) && !hasToken(parameter, token);
+    // A notice often has nothing but an identifier, such as `session_id` or `authorization_id`.
+    return (words.endsWith("-id") || !isCredentialName(words)) && !hasToken(parameter, token);
   }).join("&");
 }
 

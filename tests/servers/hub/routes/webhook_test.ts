@@ -352,6 +352,21 @@ Deno.test("a hub without tokens keeps the query, with or without a token in it",
   assert.deepEqual(bus.options.map((options) => options?.headers?.query), ["land=Germany", "land=Germany", undefined]);
 });
 
+Deno.test("a query keeps the identifiers whose names resemble a credential", async () => {
+  await using bus = new RecordingBus();
+  await using hub = await createHubHandler(bus, { anonymous: true });
+  const kept = "session_id=cs_1&authorizationId=3";
+  await hub(new Request(`http://localhost/pub/n?session=s&${kept}&authorization=a`, { method: "POST" }));
+  assert.equal(bus.options[0]?.headers?.query, kept);
+});
+
+Deno.test("a GET with data in its URL is not taken for a check", async () => {
+  await using bus = new RecordingBus();
+  await using hub = await createHubHandler(bus, { anonymous: true });
+  const get = async (query: string) => (await hub(new Request(`http://localhost/pub/n?token=any&${query}`))).status;
+  assert.deepEqual([await get("due=10m"), await get("order=5&status=paid")], [200, 405]);
+});
+
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
   await using hub = await served();
   const names = ["published-by", "reply-to", "reply-error", "job-priority", "ollie-via", "nats-rollup"];

@@ -122,8 +122,8 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
   const first = await callOllie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });
   assert.deepEqual([first.code, first.stderr], [
     1,
-    "ollie pub: line 1: this is not UTF-8: convert the text, as iconv -f UTF-16 -t UTF-8 does, " +
-    "or put binary data into payload_base64; nothing was published\n",
+    "ollie pub: line 1: this is not UTF-8: convert it from its encoding, such as WINDOWS-1252 or UTF-16, with iconv " +
+    "-f ENCODING -t UTF-8; put binary data into payload_base64; nothing was published\n",
   ]);
   assert(!exists(bus));
 });

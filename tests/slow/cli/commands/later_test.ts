@@ -84,7 +84,7 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
   const bus = `${directory.path}/none`;
   const mistakes: [args: string[], message: string][] = [
     [["pub", "--in", "soon", bus], '--in takes a duration such as 500ms, 5s, 2m or 1h30m, not "soon"'],
-    [["pub", "--at", "18", bus], '--at takes a time such as 18:00, 2026-12-24T18:00 or 10m (from now), not "18"'],
+    [["pub", "--at", "18", bus], '--at takes a time such as 18:00, 2099-12-24T18:00 or 10m (from now), not "18"'],
     [["pub", "--at", "2999-12-24", "--in", "1h", bus], "--in and --at do not go together"],
     [["pub", "--json", "--in", "1h", bus], '--in does not go with --json: each line can have its "due"'],
     [["pub", "--cron", "0 0 30 2 *", bus], '"0 0 30 2 *" never occurs'],
