@@ -60,13 +60,15 @@ export interface Envelope extends EventOptions {
   readonly isBasic?: true;
 }
 
+type WritableEnvelope = { -readonly [Field in keyof Envelope]: Envelope[Field] };
+
 /** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
 const MAX_REF_CHARACTERS = 1000;
 
 /** The fields of an envelope that are not options of its event. */
 const OWN_FIELDS = ["type", "id", "payload", "ref", "follows", "age_ms"];
 
-/** An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event. */
+/** An envelope with `at` and `time` is one that the hub sent. A client that publishes it again publishes a new event. */
 const DELIVERY_FIELDS = ["type", "id", "payload", "at", "time", "original_time"];
 
 /** The error for a text that is not an envelope. The message names the reason. */
@@ -77,11 +79,17 @@ export class EnvelopeError extends Error {
   readonly code: ErrorCode;
   /** The topic or filter that is wrong, if the envelope has several. */
   readonly topic: string | undefined;
+  /** The `ref` of the envelope, if the parser has read it. */
+  readonly ref: unknown;
 
   /** @param options the topic or filter that is wrong, and the cause */
-  constructor(message: string, options: ErrorOptions & { readonly topic?: string; readonly code?: ErrorCode } = {}) {
+  constructor(
+    message: string,
+    options: ErrorOptions & { readonly topic?: string; readonly code?: ErrorCode; readonly ref?: unknown } = {},
+  ) {
     super(message, options);
     this.topic = options.topic;
+    this.ref = options.ref;
     this.code = options.code ?? "invalid";
   }
 }
@@ -106,7 +114,7 @@ export function parseEnvelope(text: string): Envelope {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
   const fields = decoded as Readonly<Record<string, unknown>>;
-  const { type, id = "", payload_text, payload_base64, at, age_ms, follows, ref } = fields;
+  const { type, id = "", payload_text, payload_base64, ref } = fields;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
   if (payload_base64 === undefined && payload_text === undefined && !("payload" in decoded)) {
@@ -117,20 +125,28 @@ export function parseEnvelope(text: string): Envelope {
     ? fields.payload
     : keepJsonText(fields.payload, () => extractRawField(text, "payload"));
   // Most envelopes have no further fields, and spreading them all costs a tenth of the time.
-  const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = { type, id, payload: payload ?? null };
-  Object.assign(envelope, parseEventOptions(fields, refuseField, at === undefined ? OWN_FIELDS : DELIVERY_FIELDS));
-  if (payload_text !== undefined) envelope.payload_text = payload_text;
-  if (typeof payload_base64 === "string") envelope.payload_base64 = payload_base64;
-  else if (payload_base64 !== undefined) refuseField("payload_base64", "is not base64");
-  if (typeof age_ms === "number" && age_ms >= 0) envelope.age_ms = age_ms;
-  else if (age_ms !== undefined) throw new EnvelopeError('"age_ms" takes a number of milliseconds');
-  if (follows === null || typeof follows === "number") envelope.follows = follows;
-  else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
+  const envelope: WritableEnvelope = { type, id, payload: payload ?? null };
   if (ref !== undefined) {
     envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawField(text, "ref")));
   }
+  if (!isControl(envelope)) addEventFields(envelope, fields);
   if (isInterpretedByHub && fields.id === "" && Object.keys(fields).length === 3) envelope.isBasic = true;
   return envelope;
+}
+
+/** Parses the fields that only the envelope of an event has. */
+function addEventFields(envelope: WritableEnvelope, fields: Readonly<Record<string, unknown>>): void {
+  const { payload_text, payload_base64, at, time, age_ms, follows } = fields;
+  const refuse: RefuseField = (name, problem) => refuseField(name, problem, envelope.ref);
+  const isDelivery = at !== undefined && time !== undefined;
+  Object.assign(envelope, parseEventOptions(fields, refuse, isDelivery ? DELIVERY_FIELDS : OWN_FIELDS));
+  if (payload_text !== undefined) envelope.payload_text = payload_text;
+  if (typeof payload_base64 === "string") envelope.payload_base64 = payload_base64;
+  else if (payload_base64 !== undefined) refuse("payload_base64", "is not base64");
+  if (typeof age_ms === "number" && age_ms >= 0) envelope.age_ms = age_ms;
+  else if (age_ms !== undefined) refuse("age_ms", "takes a number of milliseconds");
+  if (follows === null || typeof follows === "number") envelope.follows = follows;
+  else if (follows !== undefined) refuse("follows", "takes a number or null");
 }
 
 function parseFrameJson(text: string): unknown {
@@ -141,9 +157,9 @@ function parseFrameJson(text: string): unknown {
   }
 }
 
-const refuseField: RefuseField = (name, problem) => {
-  throw new EnvelopeError(`"${name}" ${problem}`);
-};
+function refuseField(name: string, problem: string, ref?: unknown): never {
+  throw new EnvelopeError(`"${name}" ${problem}`, { ref });
+}
 
 function parseRef(ref: unknown): unknown {
   const text = stringifyJson(ref);
@@ -178,7 +194,11 @@ export function decodeEnvelopeContent(envelope: Envelope): EventContent {
  * @throws {EnvelopeError} If the envelope's `payload_base64` is not base64.
  */
 export function decodeEnvelopePayload({ payload, payload_base64, headers }: Partial<Envelope>): Uint8Array | string {
-  if (payload_base64 === undefined) return jsonToPayload(payload, headers);
+  if (payload_base64 === undefined) {
+    // A hub that does not read JSON after a byte order mark sends it as a string. Quotes would change its bytes.
+    const isMarked = typeof payload === "string" && payload.startsWith("\ufeff") && !headers?.["content-type"];
+    return isMarked && payload.isWellFormed() ? payload : jsonToPayload(payload, headers);
+  }
   const bytes = parseBase64(payload_base64);
   if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
   return bytes;

@@ -16,7 +16,7 @@ const STANDARD_SECRET_PREFIX = /^(?:v1,)?whsec_/;
 const ASYMMETRIC_KEY_PREFIX = /^(?:v1a,)?wh[ps]k_/;
 
 /** Matches the start of the text that Standard Webhooks signs: a delivery id and a timestamp. */
-const STANDARD_PREAMBLE = /^[\w-]{1,256}\.\d{10}\./;
+const STANDARD_PREAMBLE = /^[\w.:=+/-]{1,256}\.\d{10}\./;
 const MAX_PREAMBLE_BYTES = 256 + ".1234567890.".length;
 
 /** Maximum difference between a timestamp and the clock, in seconds. It limits the replay of a captured request. */
@@ -63,7 +63,10 @@ const SCHEMES: readonly WebhookScheme[] = [
  */
 export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme | undefined): string | undefined {
   const schemes = verifiedScheme === undefined ? SCHEMES : [verifiedScheme];
-  return schemes.flatMap(({ idHeaders }) => idHeaders).flatMap((name) => headers.get(name) || []).at(0);
+  // Clients and proxies also send `X-Request-UUID`, with a new value for each retry.
+  const names = schemes.flatMap(({ idHeaders }) => idHeaders)
+    .filter((name) => name !== "x-request-uuid" || !headers.has("idempotency-key"));
+  return names.flatMap((name) => headers.get(name) || []).at(0);
 }
 
 /**

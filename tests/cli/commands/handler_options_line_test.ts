@@ -16,13 +16,13 @@ Deno.test("quotes in a handler's options mean what they mean in a shell", async 
   assert.deepEqual(splitOptionLine(line), stdout.split("\n").slice(0, -1));
 });
 
-Deno.test("outside of quotes, each character of a handler's options stands for itself", () => {
-  assert.deepEqual(splitOptionLine(String.raw` image.> $SYS.* \*.log `), ["image.>", "$SYS.*", "\\*.log"]);
+Deno.test("outside of quotes, the wildcards in a handler's options stand for themselves", () => {
+  assert.deepEqual(splitOptionLine(String.raw` image.> $SYS.* `), ["image.>", "$SYS.*"]);
 });
 
 Deno.test("quotes that are open or typographic, or that need a shell, are reported", () => {
-  for (const word of ["'a", 'a"', '"$A"', '"`a`"', '"a\\"b"', "\\'a\\'", "$'a'", "‘a’", "--event=“a”"]) {
-    assert.throws(() => splitOptionLine(`-e ${word}`), { message: /^the quotes in / }, word);
+  for (const word of ["'a", 'a"', '"$A"', '"`a`"', '"a\\"b"', "\\'a\\'", "$'a'", "‘a’", "--event=“a”", "order.\\>"]) {
+    assert.throws(() => splitOptionLine(`-e ${word}`), { message: / has a backslash, or quotes that / }, word);
   }
 });
 

@@ -104,7 +104,7 @@ Deno.test("property: an envelope keeps every JSON value, and the digits of every
 
 Deno.test("a payload keeps its text without its white space, and takes no other field with it", () => {
   const read = (members: string) => decodeEnvelopePayload(parseEnvelope(`{"type":"a",${members}}`));
-  assert.equal(read('"payload": {"2": "\\u00e9 }",\n "1": [1.0]} ,"at":"x"'), '{"2":"\\u00e9 }","1":[1.0]}');
+  assert.equal(read('"payload": {"2": "\\u00e9 }",\n "1": [1.0]} ,"more":"x"'), '{"2":"\\u00e9 }","1":[1.0]}');
   assert.equal(read('"payload":[1],"x":{"payload":[2]},"p\\u0061yload":[3]'), "[3]");
 });
 
@@ -149,4 +149,8 @@ Deno.test("property: an envelope keeps every byte string", async () => {
     }),
     { numRuns: 5000 },
   );
+});
+
+Deno.test("a string with a byte order mark and no content-type keeps its bytes", () => {
+  assert.equal(decodeEnvelopePayload({ payload: '\ufeff{"a":1}' }), '\ufeff{"a":1}');
 });

@@ -77,6 +77,9 @@ Deno.test("a sender of Standard Webhooks may use the text of its secret as the k
     const signature = `v1,${createHmac("sha256", secret).update(`${ID}.${SECONDS}.{}`).digest("base64")}`;
     await verifyStandard({ signature, body: "{}", secrets: [secret] });
   }
+  const id = "urn:evt.1=";
+  const signature = `v1,${createHmac("sha256", "text").update(`${id}.${SECONDS}.{}`).digest("base64")}`;
+  await verifyStandard({ id, signature, body: "{}", secrets: ["text"] });
 });
 
 Deno.test("a signature of one scheme is not valid for another body in the other scheme", async () => {

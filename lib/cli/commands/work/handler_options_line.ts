@@ -24,7 +24,7 @@ const OPTIONS_LINE = /^[^\p{L}\p{N}]*ollie:(.*?)(?:\*\/|-->)?\s*$/u;
 /** A text in quotes, in which a shell would expand and unescape nothing. */
 const QUOTED = /'([^']*)'|"([^"$`\\]*)"/g;
 
-/** A word. Outside of quotes, each character stands for itself, so that `image.>` needs none. */
+/** A word. Outside of quotes, `>` and `*` stand for themselves, so that `image.>` needs none. */
 const WORD = /(?:'[^']*'|"[^"]*"|\S)+/g;
 
 /** The start of a script with a byte order mark, in UTF-16, or with CRLF. The system misreads its `#!` line. */
@@ -67,9 +67,9 @@ export function findOptionLines({ text, isCut }: Head): string[] {
 export function splitOptionLine(line: string): string[] {
   return Array.from(line.matchAll(WORD), ([word]) => {
     // Each quoted part becomes a space, which the rest of a word cannot contain.
-    if (/['"‘’“”„]|[\\$] /.test(word.replace(QUOTED, " "))) {
+    if (/['"‘’“”„\\]|\$ /.test(word.replace(QUOTED, " "))) {
       throw new UsageError(
-        `the quotes in ${word} are not closed, are typographic, or need a shell; write the value as in -e 'order.>'`,
+        `${word} has a backslash, or quotes that are open, typographic or need a shell; write it as in -e 'order.>'`,
       );
     }
     return word.replace(QUOTED, "$1$2");

@@ -23,8 +23,6 @@ const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}';
 /** The fields of a line that are not options. Naming them saves the search for a near miss. */
 const OWN_FIELDS = ["topic", "payload", "id"];
 
-const OWN_AND_TIME_FIELDS = [...OWN_FIELDS, "time", "original_time"];
-
 /** Whether a line with an `id` and a time may repeat a stored event. */
 export type CopyTest = (id: unknown, event: SeriesEvent) => boolean;
 
@@ -75,7 +73,11 @@ export function parseEventLine(
   const fields = parseObject(line);
   const { id = null, topic, payload, payload_text, payload_base64 } = fields;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
-  const options = parseEventOptions(fields, refuseField, republishes && id !== null ? OWN_AND_TIME_FIELDS : OWN_FIELDS);
+  const options = parseEventOptions(
+    fields,
+    refuseField,
+    id === null ? OWN_FIELDS : listOutputFields(fields, republishes),
+  );
   const json = typeof payload === "string" ? undefined : extractRawField(line, "payload");
   const content = parseEventContent(
     { payload: json === undefined ? payload : new JsonText(json), payload_text, payload_base64 },
@@ -85,6 +87,13 @@ export function parseEventLine(
   const event = { topic, payload: content.payload, ...defaults, ...options };
   if (content.headers !== undefined) event.headers = content.headers;
   return options.time !== undefined && id !== null && isCopy(id, event) ? { ...event, copy: true } : event;
+}
+
+/** Returns the fields that are not options in a line with an `id`, such as Ollie prints for an event or a job. */
+function listOutputFields({ group, state }: Readonly<Record<string, unknown>>, republishes: boolean): string[] {
+  const names = republishes ? [...OWN_FIELDS, "time", "original_time"] : OWN_FIELDS;
+  // The `due` of a job is the time of its next attempt.
+  return group !== undefined && state === "retrying" ? [...names, "due"] : names;
 }
 
 function parseObject(line: string): Readonly<Record<string, unknown>> {

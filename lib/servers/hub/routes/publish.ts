@@ -80,8 +80,8 @@ export async function readPublishRequest(
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   // If the id is signed, a captured request must not become a new event by a change of its unsigned query.
-  const identifyingQuery = verifiedScheme?.timestampHeader === undefined ? sentQuery : "";
-  const deliveryKey = deliveryId && await computeDeliveryKey(deliveryId, identifyingQuery, body);
+  const identifyingUrl = verifiedScheme?.timestampHeader === undefined ? request.url : undefined;
+  const deliveryKey = deliveryId && await computeDeliveryKey(deliveryId, identifyingUrl, body);
   const deduplication = deliveryKey === undefined
     ? { key: idempotencyKey }
     : toDeduplicationOptions(resolvedTopic, deliveryKey, timing.due !== undefined);
@@ -104,10 +104,13 @@ export async function readPublishRequest(
  * Returns the text by which a retry is recognized. The id alone is not enough: GitHub sends the same one to each hook
  * that watches a repository. A sender that changes the body of a retry gets a second event, which is better than a loss.
  */
-async function computeDeliveryKey(deliveryId: string, query: string, body: Uint8Array): Promise<string> {
+async function computeDeliveryKey(deliveryId: string, url: string | undefined, body: Uint8Array): Promise<string> {
   if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
     throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }
+  // Each parameter counts, since one that is dropped as a credential may be data. A user may have several tokens.
+  const query = url === undefined ? new URLSearchParams() : new URL(url).searchParams;
+  query.delete("token");
   const digest = await crypto.subtle.digest("SHA-256", Buffer.concat([Buffer.from(`${query}\n`), body]));
   // 128 bits keep the key short, and a store hashes only a long one.
   return `${deliveryId} ${Buffer.from(digest, 0, 16).toString("base64url")}`;

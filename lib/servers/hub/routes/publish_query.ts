@@ -23,8 +23,8 @@ export function parseQueryOptions(query: Input<typeof PUBLISH>["query"], isWebho
   // Elsewhere, `key=` is often a credential. As an idempotency key, it would drop each further event.
   const keyName = isWebhook ? undefined : names.find((name) => findIntendedField(name) === "key");
   if (keyName !== undefined) refuseParameter(keyName, "is unknown; send the header Idempotency-Key");
-  const ignored = names.filter((name) => !isOption(name) && (isWebhook || !isOption(findIntendedField(name))));
-  return parseEventOptions(query, refuseParameter, ignored);
+  const ownNames = names.filter((name) => isOption(name) || (!isWebhook && isOption(findIntendedField(name))));
+  return parseEventOptions(Object.fromEntries(ownNames.map((name) => [name, query[name]])), refuseParameter, []);
 }
 
 function refuseParameter(name: string, problem: string): never {

@@ -28,6 +28,13 @@ const WEBHOOK_HEADER_PATTERN = /^(?!ollie-header-|ce-).*\b(?:event|delivery|sign
 const CREDENTIAL_HEADER_PATTERN =
   /auth(?!or\b)|cookie|token|secret|passw|pwd|\bpass\b|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
 
+/** Matches the name of a credential in a query. It is narrower than that for a header, since a query also has data. */
+const CREDENTIAL_PARAMETER_PATTERN =
+  /(?:token|secret|key|cookie|credentials?|jwt|bearer|assertion|session|auth(?:orization)?|pass(?:w(?:or)?d|code|phrase)|\b(?:pass|pwd?|otp))\d*\b/;
+
+/** Matches the name of an identifier, which may be all the data of a notice: `session_id`, or Jira's `issueKey`. */
+const IDENTIFIER_PARAMETER_PATTERN = /-id$|\b(?:issue|project|order|object|event|partition)-key$/;
+
 /** Matches the name of a public part of a signature, such as `paypal-auth-algo` or `github-public-key-identifier`. */
 const SIGNATURE_PART_PATTERN = /\b(?:signature|nonce|timestamp|algo|algorithm|key-(?:id|identifier|version))$/;
 
@@ -67,11 +74,17 @@ export function extractQuery(url: string, token: string | undefined, omitted: re
   return new URL(url).search.slice(1).split("&").filter((parameter) => {
     const [name] = new URLSearchParams(parameter).keys();
     if (name === undefined || omitted.includes(name)) return false;
-    // As the name of a header, `api_key` and `apiKey` are `api-key`.
-    const words = name.replace(/(?<=[a-z])(?=[A-Z])|_/g, "-").toLowerCase();
-    // A notice often has nothing but an identifier, such as `session_id` or `authorization_id`.
-    return (words.endsWith("-id") || !isCredentialName(words)) && !hasToken(parameter, token);
+    // A value may be a URL with a query of its own.
+    const innerNames = decodePercentEscapes(parameter).match(/(?<=[?&;])[\w.-]+(?==)/g) ?? [];
+    return ![name, ...innerNames].some(isCredentialParameter) && !hasToken(parameter, token);
   }).join("&");
+}
+
+function isCredentialParameter(name: string): boolean {
+  // `api_key` and `apiKey` become `api-key`.
+  const words = name.replace(/(?<=[a-z])(?=[A-Z])|_/g, "-").toLowerCase();
+  return CREDENTIAL_PARAMETER_PATTERN.test(words) && !IDENTIFIER_PARAMETER_PATTERN.test(words) &&
+    !SIGNATURE_PART_PATTERN.test(words);
 }
 
 /**

@@ -90,7 +90,15 @@ Deno.test("each interface applies both spellings of a time to live, a priority a
 
 Deno.test("each interface refuses a near miss with the right name, and stores nothing", async () => {
   await using scene = await startInterfaces();
-  const misses = { delay: "due", delayMs: "due", Due: "due", ttlMs: "ttl", timeZone: "tz", retained: "retain" };
+  const misses = {
+    delay: "due",
+    delayMs: "due",
+    Due: "due",
+    at: "due",
+    ttlMs: "ttl",
+    timeZone: "tz",
+    retained: "retain",
+  };
   for (const [name, publish] of Object.entries(scene.publishers)) {
     for (const [written, meant] of Object.entries(misses)) {
       const { refusal, ...stored } = await scene.observe(publish, { [written]: "1h" });
@@ -220,4 +228,20 @@ Deno.test("a webhook's own parameters are no near misses", async () => {
   assert.equal(response.status, 200, await response.text());
   const [event] = await Array.fromAsync(served.bus.subscribe("a", { from: "start", until: "now" }));
   assert.equal(event.headers?.query, query);
+});
+
+Deno.test("a hub repeats the ref of an envelope whose field it refuses, and reads no field of a ping", async () => {
+  await using served = await ServedDirectory.start();
+  using socket = await RawWebSocket.connect(parsePort(served.url));
+  await socket.say({ ref: "first", type: "a", payload: 1, delay: "1h" }, { type: "__ping", payload: 1, time: 5 });
+  const [refusal, answer] = await socket.take(2);
+  assert.deepEqual([refusal.payload.ref, answer.type], ["first", "__pong"]);
+});
+
+Deno.test("the line of a retrying job is published at once", async () => {
+  await using scene = await startInterfaces();
+  const job = { group: "g", id: "1", time: "2026-01-01T00:00Z", state: "retrying", due: "2099-01-01T00:00Z" };
+  for (const name of ["pub --json", "pub.json", "batch"] as const) {
+    assert.deepEqual(await scene.observe(scene.publishers[name], job), published(), name);
+  }
 });

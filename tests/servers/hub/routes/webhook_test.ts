@@ -329,7 +329,8 @@ Deno.test("an event keeps the query of a webhook in its order and encoding", asy
 Deno.test("an event has no credential of a query", async () => {
   await using hub = await served();
   const credentials = `%74oken=x api_key=x apiKey=x Password=x pass=x hub.verify_token=x client_secret=x plain+t0ken
-    copy=plain%2Bt0ken back=%2Fpub%3Ftoken%3Dx`.split(/\s+/);
+    copy=plain%2Bt0ken back=%2Fpub%3Ftoken%3Dx passphrase=x apikey_v2=x api_key2=x a=1;password=x next=%2F%3Fapi_key%3Dx`
+    .split(/\s+/);
   await hub.post(`${PLAIN}&${credentials.join("&")}&n=1`);
   assert.equal((await hub.headersOfLast()).query, "n=1");
   await hub.post("/pub/hook.a?copy=all-t0ken&secret=x&n=2", bearer("all-t0ken"));
@@ -355,9 +356,21 @@ Deno.test("a hub without tokens keeps the query, with or without a token in it",
 Deno.test("a query keeps the identifiers whose names resemble a credential", async () => {
   await using bus = new RecordingBus();
   await using hub = await createHubHandler(bus, { anonymous: true });
-  const kept = "session_id=cs_1&authorizationId=3";
+  const kept = "session_id=cs_1&authorizationId=3&issueKey=A-1&tokens_used=5&authorized=1&text=what%3Ftoken";
   await hub(new Request(`http://localhost/pub/n?session=s&${kept}&authorization=a`, { method: "POST" }));
   assert.equal(bus.options[0]?.headers?.query, kept);
+});
+
+Deno.test("two deliveries that differ only in a dropped parameter are two events", async () => {
+  await using hub = await served();
+  for (const value of ["a", "b", "b"]) await hub.post(`${PLAIN}&cart_key=${value}`, { "x-github-delivery": "1" });
+  assert.equal((await hub.stored()).length, 2);
+});
+
+Deno.test("an Idempotency-Key goes before an X-Request-UUID", async () => {
+  await using hub = await served();
+  for (const id of ["1", "2"]) await hub.post(PLAIN, { "x-request-uuid": id, "idempotency-key": "k" });
+  assert.equal((await hub.stored()).length, 1);
 });
 
 Deno.test("a GET with data in its URL is not taken for a check", async () => {

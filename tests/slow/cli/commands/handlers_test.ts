@@ -88,8 +88,8 @@ Deno.test("a file that others could change, or that has no options, is not run a
     `or trust it with OLLIE_TRUSTED_PATHS=${shared} (in a program: trustPath)`,
     `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.>"`,
     `${wrong} is not run: unknown option --job; did you mean --jobs?`,
-    `${open} is not run: the quotes in 'a are not closed, are typographic, or need a shell; ` +
-    "write the value as in -e 'order.>'",
+    `${open} is not run: 'a has a backslash, or quotes that are open, typographic or need a shell; ` +
+    "write it as in -e 'order.>'",
     `${windows} is not run: it has CRLF line ends or a byte order mark; ` +
     "save it as plain UTF-8 with LF, as dos2unix does",
     `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
