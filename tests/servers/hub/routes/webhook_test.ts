@@ -377,7 +377,7 @@ Deno.test("a GET with data in its URL is not taken for a check", async () => {
   await using bus = new RecordingBus();
   await using hub = await createHubHandler(bus, { anonymous: true });
   const get = async (query: string) => (await hub(new Request(`http://localhost/pub/n?token=any&${query}`))).status;
-  assert.deepEqual([await get("due=10m"), await get("order=5&status=paid")], [200, 405]);
+  assert.deepEqual([await get("due=10m"), await get("hub.challenge=1"), await get("order=5")], [200, 200, 405]);
 });
 
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
