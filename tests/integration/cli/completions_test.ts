@@ -37,6 +37,7 @@ const PUB = [
   "--key",
   "--in",
   "--json",
+  "--max-payload",
   "--retain",
   "-r",
   "--ttl",

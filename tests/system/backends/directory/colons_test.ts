@@ -45,7 +45,7 @@ for (const type of ["exFAT", "NTFS"] as const) {
     using disk = mountDisk(type);
     const { running, address } = await startListening("hub", ["--listen", "127.0.0.1:0", `${disk.path}/bus`]);
     await using _hub = running;
-    for (const query of ["", "?delay=1h"]) {
+    for (const query of ["", "?due=1h"]) {
       const response = await fetch(`${address}/pub/color${query}`, { method: "POST", body: "red" });
       assert.match(await response.text(), CAUSE);
     }
