@@ -21,8 +21,12 @@ export function find(css: string, text = ""): string {
   return `(${FIND})(${JSON.stringify(css)}, ${JSON.stringify(text)})`;
 }
 
+/** Time within which a browser may count a click as a repeat, in milliseconds. */
+const DOUBLE_CLICK_MS = 500;
+
 /** The parts of one test. */
 export class Scene {
+  #clickedAt = -DOUBLE_CLICK_MS;
   readonly tab: Tab;
   readonly store: Awaited<ReturnType<typeof openStore>>;
   readonly resources: AsyncDisposableStack;
@@ -165,8 +169,13 @@ export class Scene {
   }
 
   async clickHere(): Promise<void> {
+    // WebKitGTK counts clicks by their times alone, whatever happens between them.
+    await new Promise((resolve) =>
+      setTimeout(resolve, Math.max(0, this.#clickedAt + DOUBLE_CLICK_MS - performance.now()))
+    );
     await this.tab.driver.actions().press().release().perform();
-    // A driver counts clicks by their times, until its state is cleared.
+    this.#clickedAt = performance.now();
+    // The other drivers do so until their state is cleared.
     await this.tab.driver.actions().clear();
   }
 
