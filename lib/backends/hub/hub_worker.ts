@@ -118,7 +118,7 @@ export class HubWorker implements ClientObserver {
       ...formatWorkOptions(options),
       group,
       topic: filters,
-      jobs: this.#capacity,
+      ...this.#formatDemand(),
     });
     this.#joinRef = connection.request(join, (reply) => {
       if (reply.type === "__working") this.#handleJoin(reply.payload);
@@ -187,8 +187,12 @@ export class HubWorker implements ClientObserver {
       // After a `__leave`, this request would join the group again.
       if (this.jobs.signal.aborted || this.#capacity === this.#desiredCapacity) return;
       this.#capacity = this.#desiredCapacity;
-      this.#client.connection?.send("__work", { group: this.group, jobs: this.#capacity });
+      this.#client.connection?.send("__work", { group: this.group, ...this.#formatDemand() });
     });
+  }
+
+  #formatDemand(): { jobs: number; idle: true | undefined } {
+    return { jobs: this.#capacity, idle: this.jobs.onIdle && true };
   }
 
   // Jobs.
@@ -197,6 +201,7 @@ export class HubWorker implements ClientObserver {
     if (message.type === "__job" && message.payload.group === this.group) {
       return this.#receiveJob(message.payload, message.text);
     }
+    if (message.type === "__idle" && message.payload.group === this.group) return this.jobs.markIdle();
     if (message.type !== "__cancelled" && message.type !== "__lost") return;
     // The worker may have answered it meanwhile.
     const job = this.#activeJobs.get(message.payload.job);
@@ -233,10 +238,10 @@ export class HubWorker implements ClientObserver {
   }
 
   /** Sends a job's output. All chunks go at once, so that an answer cannot come between them. */
-  async #sendOutput(job: HubJob, { text, skipped }: JobOutput): Promise<void> {
+  async #sendOutput(job: HubJob, { text, skipped, batch }: JobOutput): Promise<void> {
     await Promise.all(
-      splitText(text, this.#maxTextLength).map((chunk, index) =>
-        this.#sendAction(job, { type: "log", text: chunk, skipped: index === 0 ? skipped : 0 })
+      (text === "" ? [text] : splitText(text, this.#maxTextLength)).map((chunk, index) =>
+        this.#sendAction(job, { type: "log", text: chunk, skipped: index === 0 ? skipped : 0, batch })
       ),
     );
   }

@@ -118,6 +118,23 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
     options?: WorkOptions<Job & Selected<Events, Selector>>,
   ): Worker;
 
+  /**
+   * Like {@linkcode Bus.work}, but calls the function with an array of jobs, as for one `INSERT` of many rows.
+   *
+   * Returning acknowledges all of them. After an error or a timeout, the function is called for each job alone, and
+   * only that call counts as its attempt. So the function must be safe to repeat. A job that has failed before always
+   * runs alone. An answer that the function gives to a single job stands.
+   *
+   * @throws {FilterError} If a filter is invalid.
+   * @throws {BusError} If the name or an option is invalid, or the bus has no work groups.
+   */
+  workInBatches<const Selector extends Filter<Events>>(
+    group: string,
+    filter: Filters<Events, Selector>,
+    handler: (jobs: (Job & Selected<Events, Selector>)[]) => unknown,
+    options?: BatchWorkOptions<Job & Selected<Events, Selector>>,
+  ): Worker;
+
   /** The delayed and the recurring events that are not due yet. */
   readonly later: Later<Name<Events>>;
 
@@ -301,7 +318,29 @@ export interface WorkOptions<Taken = Job> extends WorkerSettings {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A worker that calls a function for each job. */
+/**
+ * Options of {@linkcode Bus.workInBatches}. `concurrency` counts batches, and `timeoutMs` applies to each call.
+ *
+ * @typeParam Taken type of the jobs
+ */
+export interface BatchWorkOptions<Taken = Job> extends Omit<WorkOptions<Taken>, "reply"> {
+  /**
+   * Maximum number of jobs in a batch. A batch is also full at 10 MiB of payloads. Times `concurrency`, this is 10,000
+   * at most.
+   *
+   * @default {100}
+   */
+  readonly batchSize?: number | undefined;
+  /**
+   * Maximum time for which a job waits for its batch to fill, in milliseconds. During {@linkcode Worker.drain}, a batch
+   * begins as soon as no further job is ready.
+   *
+   * @default {1000}
+   */
+  readonly batchWaitMs?: number | undefined;
+}
+
+/** A worker that calls a function for each job, or for each batch. */
 export interface Worker extends AsyncDisposable {
   /** Resolves once the group exists, so that it receives each later event. Rejects if the worker could not join. */
   readonly ready: Promise<void>;

@@ -8,7 +8,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { runGuarded } from "../../platform/runtime/callbacks.ts";
 import { errorMessage, warn } from "../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
-import { type RawJob, shortenReason } from "../work/job.ts";
+import { createBatchLog, type JobAnswer, type RawJob, shortenReason } from "../work/job.ts";
 import type { JobResult } from "../work/job_worker.ts";
 import type { WorkOptions } from "./bus.ts";
 import { type Job, TypedJob } from "./event.ts";
@@ -31,9 +31,7 @@ export async function runHandler(
   options: WorkOptions,
   closing: AbortSignal,
 ): Promise<JobResult> {
-  const deadline = (options.timeoutMs ?? options.closeTimeoutMs) === undefined
-    ? undefined
-    : new Deadline(raw, options, closing);
+  const deadline = Deadline.start(raw.signal, options, closing);
   const job = new TypedJob(raw, deadline?.signal);
   const handled = callHandler(handler, job);
   const outcome = await (deadline === undefined ? handled : deadline.race(handled));
@@ -56,9 +54,37 @@ export async function runHandler(
   return toFailedResult(raw, failure);
 }
 
-async function callHandler(handler: (job: Job) => unknown, job: Job): Promise<Outcome> {
+/**
+ * Calls a handler for several jobs, and returns the answer to those that it has not answered itself.
+ *
+ * @param closing aborted when the worker begins to close
+ */
+export async function runBatchHandler(
+  raws: readonly RawJob[],
+  handler: (jobs: Job[]) => unknown,
+  options: WorkOptions,
+  closing: AbortSignal,
+): Promise<JobAnswer> {
+  // A job that is cancelled or lost does not stop the others.
+  const deadline = Deadline.start(new AbortController().signal, options, closing);
+  const jobs = raws.map((raw) => new TypedJob(raw, deadline && AbortSignal.any([raw.signal, deadline.signal])));
+  const handled = callHandler(handler, jobs);
+  const outcome = await (deadline === undefined ? handled : deadline.race(handled));
+  if (outcome instanceof BusError) await waitForStop(handled);
+  else if ("value" in outcome) return { type: "done" };
+  if (outcome instanceof BusError && outcome.code === "closed") return { type: "release", reason: outcome.message };
+  const error = outcome instanceof BusError ? outcome : outcome.error;
+  const unanswered = raws.filter(({ answer }) => answer === undefined);
+  if (unanswered.length > 0) createBatchLog(unanswered)({ text: `${formatStacks(error)}\n`, skipped: 0 });
+  // No attempt has failed, so `onError` is not called. But if each job succeeds alone, only this shows the cause.
+  const failure = `a batch of ${raws.length} jobs failed, so they run alone: ${errorMessage(error)}`;
+  warn({ message: toPrintable(`ollie: ${raws[0].group}: ${failure}`) });
+  return { type: "retry" };
+}
+
+async function callHandler<Input>(handler: (input: Input) => unknown, input: Input): Promise<Outcome> {
   try {
-    return { value: await handler(job) };
+    return { value: await handler(input) };
   } catch (error) {
     return { error };
   }
@@ -96,15 +122,22 @@ class Deadline {
   readonly signal = this.#controller.signal;
   readonly #passed = Promise.withResolvers<BusError>();
   readonly #cancellations: (() => void)[] = [];
-  readonly #job: RawJob;
+  readonly #jobSignal: AbortSignal;
   readonly #closing: AbortSignal;
   readonly #onClose: () => void;
 
-  constructor(job: RawJob, { timeoutMs, closeTimeoutMs }: WorkOptions, closing: AbortSignal) {
-    this.#job = job;
+  /** Starts the timers. Returns `undefined` if the options set none. */
+  static start(jobSignal: AbortSignal, options: WorkOptions, closing: AbortSignal): Deadline | undefined {
+    return (options.timeoutMs ?? options.closeTimeoutMs) === undefined
+      ? undefined
+      : new Deadline(jobSignal, options, closing);
+  }
+
+  private constructor(jobSignal: AbortSignal, { timeoutMs, closeTimeoutMs }: WorkOptions, closing: AbortSignal) {
+    this.#jobSignal = jobSignal;
     this.#closing = closing;
     this.#onClose = () => this.#startTimer(closeTimeoutMs, "closed", "the worker has closed");
-    job.signal.addEventListener("abort", () => this.#controller.abort(job.signal.reason));
+    jobSignal.addEventListener("abort", () => this.#controller.abort(jobSignal.reason));
     closing.addEventListener("abort", this.#onClose);
     this.#startTimer(timeoutMs, "timeout", `the handler took more than ${timeoutMs} ms`);
   }
@@ -121,7 +154,7 @@ class Deadline {
     if (delayMs === undefined || delayMs > MAX_TIMER_MS) return;
     this.#cancellations.push(programTime.startTimeout(() => {
       // A job that was cancelled or lost has not failed.
-      const error = new BusError(this.#job.signal.aborted ? "closed" : code, reason);
+      const error = new BusError(this.#jobSignal.aborted ? "closed" : code, reason);
       this.#passed.resolve(error);
       this.#controller.abort(error);
     }, delayMs));

@@ -3,7 +3,16 @@
  *
  * @module
  */
-export type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker, WorkOptions } from "./bus.ts";
+export type {
+  BatchWorkOptions,
+  Bus,
+  Later,
+  PublishOptions,
+  SubscribeOptions,
+  Subscription,
+  Worker,
+  WorkOptions,
+} from "./bus.ts";
 export { type BusEvent, type Job, SpokeEvent } from "./event.ts";
 export type { ListenerOptions, SpokeListener, SpokeStatus } from "./event.ts";
 export type { AnyEvents, EventArguments, EventMap, Filter, Name, Selected } from "./names.ts";

@@ -18,7 +18,7 @@ import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
 import { isIdempotencyKey, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
 import { isPriority, normalizeHeaders, PRIORITY_RANGE, RETAIN_HEADER } from "../event/headers.ts";
-import type { PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
+import type { BatchWorkOptions, PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
 
 /** GraphQL Yoga takes the id as an argument of its own. Here, the next argument then counts as the options. */
 export const ID_HINT = 'an id belongs in the name, as in "type:id" or { type, id }';
@@ -92,6 +92,14 @@ export const WORK_RULES: OptionRules<WorkOptions> = {
   worker: TEXT,
   sync: BOOLEAN,
   signal: SIGNAL,
+};
+
+const { reply: _, ...SHARED_WORK_RULES } = WORK_RULES;
+
+export const BATCH_WORK_RULES: OptionRules<BatchWorkOptions> = {
+  ...SHARED_WORK_RULES,
+  batchSize: WORK_RULES.concurrency,
+  batchWaitMs: MILLISECONDS,
 };
 
 /** Whether a value is an object that has exactly these members. */

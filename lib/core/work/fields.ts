@@ -127,12 +127,13 @@ export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | 
 
 /** The arguments of the actions on a job. */
 export const ACTION_FIELDS: FieldTable<
-  { delayMs: number; reason: string; text: string; skipped: number; leaseMs: number; secret: string }
+  { delayMs: number; reason: string; text: string; skipped: number; batch: string; leaseMs: number; secret: string }
 > = {
   delayMs: ["delay", DURATION],
   reason: ["reason", createStringSyntax()],
   text: ["text", createStringSyntax()],
   skipped: ["skipped", createIntegerSyntax(0)],
+  batch: ["batch", createStringSyntax(64)],
   leaseMs: ["lease", createDurationSyntax("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
   secret: ["secret", createStringSyntax(64)],
 };
@@ -161,13 +162,13 @@ export function formatWorkOptions(options: RawWorkOptions): Record<string, strin
  */
 export function parseJobAction<Type extends JobAction["type"]>(type: Type, fields: Fields): JobAction & { type: Type };
 export function parseJobAction(type: JobAction["type"], fields: Fields): JobAction {
-  const { delayMs, reason, text, skipped = 0, leaseMs, secret } = parseFields(fields, ACTION_FIELDS);
+  const { delayMs, reason, text, skipped = 0, batch, leaseMs, secret } = parseFields(fields, ACTION_FIELDS);
   const throwMissing = (name: string): never => {
     throw fields.refuse(name, "is missing");
   };
   switch (type) {
     case "log":
-      return { type, text: text ?? throwMissing("text"), skipped };
+      return { type, text: text ?? throwMissing("text"), skipped, ...batch && { batch } };
     case "extend":
       return { type, leaseMs };
     case "lease":

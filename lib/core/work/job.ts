@@ -48,6 +48,8 @@ export interface JobOutput {
   readonly text: string;
   /** Number of characters that came before the text, and were left out. */
   readonly skipped: number;
+  /** The random name of a batch whose jobs share this output. With an empty text, the job only joins the batch. */
+  readonly batch?: string | undefined;
 }
 
 /** An action on a job: an answer, a request for more time, or more output. */
@@ -278,7 +280,12 @@ export class RawJob extends RawEvent {
 
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
-    this.#pendingOutput = joinOutput(this.#pendingOutput, output);
+    if (output.batch !== this.#pendingOutput.batch) this.#flush();
+    this.#pendingOutput = { ...joinOutput(this.#pendingOutput, output), batch: output.batch };
+    this.#scheduleFlush();
+  }
+
+  #scheduleFlush(): void {
     this.#logTimer ??= realTime.setTimeout(() => this.#flushAndReschedule(), LOG_FLUSH_DELAY_MS);
   }
 
@@ -286,14 +293,14 @@ export class RawJob extends RawEvent {
   async #flushAndReschedule(): Promise<void> {
     await this.#flush();
     this.#logTimer = undefined;
-    if (this.#pendingOutput !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
+    if (this.#pendingOutput !== NO_OUTPUT && this.#answered === undefined) this.#scheduleFlush();
   }
 
   #flush(): Promise<void> | undefined {
     const output = this.#pendingOutput;
     this.#pendingOutput = NO_OUTPUT;
     // A job must not fail because of its log. The answer reports the same error.
-    return output.text === "" ? undefined : this.#owner.log?.(output).catch(() => {});
+    return output.text === "" && output.batch === undefined ? undefined : this.#owner.log?.(output).catch(() => {});
   }
 
   /**
@@ -324,6 +331,17 @@ export class RawJob extends RawEvent {
     this.#answered = { answer, recorded };
     return recorded;
   }
+}
+
+/** Returns the function that adds output to all jobs of a batch. Their group stores it once. */
+export function createBatchLog([first, ...others]: readonly RawJob[]): (output: JobOutput) => void {
+  let batch: string | undefined;
+  return ({ text, skipped }) => {
+    const isFirst = batch === undefined;
+    batch ??= crypto.randomUUID();
+    first.perform({ type: "log", text, skipped, batch });
+    if (isFirst) { for (const job of others) job.perform({ type: "log", ...NO_OUTPUT, batch }); }
+  };
 }
 
 /**

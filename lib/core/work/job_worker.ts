@@ -1,5 +1,5 @@
 /**
- * Workers that take the jobs of a group and pass each to a function. The typed bus and `ollie work` share them.
+ * Workers that take the jobs of a group and pass each, or each batch, to a function. The typed bus and `ollie work` share them.
  *
  * @module
  */
@@ -10,6 +10,7 @@ import { captureAsyncContext } from "../../platform/runtime/node.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
+import { BatchCollector, type BatchLimits } from "./batch_collector.ts";
 import { runHandlerInTurn } from "./handler_turns.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
 import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
@@ -34,14 +35,22 @@ export interface JobResult {
 /** The result of a check whether a group is drained: the number of a worker's jobs that are left, or that are dead. */
 export type DrainStatus = { readonly unfinished: number } | { readonly dead: number };
 
+/** The batches of a {@linkcode JobWorker}. */
+export interface BatchOptions extends BatchLimits {
+  /** Handles several jobs. `done` and `release` answer them all. After any other answer, each runs alone. */
+  handle(jobs: readonly RawJob[], closing: AbortSignal): Promise<JobAnswer>;
+}
+
 /** Options of a {@linkcode JobWorker}. */
 export interface JobWorkerOptions extends Pick<WorkerSettings, "retries"> {
-  /** Maximum number of jobs at once. `@default {1}` */
+  /** Maximum number of jobs, or of batches, at once. `@default {1}` */
   readonly concurrency?: number;
   /** Closes the worker when it is aborted. */
   readonly signal?: AbortSignal;
   /** Handles one job. `closing` is aborted when the worker begins to close. If it throws, the worker fails. */
   handle(job: RawJob, closing: AbortSignal): Promise<JobResult>;
+  /** Collects the jobs into batches. `handle` then receives only the jobs that run alone. */
+  readonly batch?: BatchOptions | undefined;
   /**
    * Publishes the answer to a request: a value, or the reason why there is none. Without it, the worker answers none.
    * Any publisher can ask for an answer, so that alone must not make a worker disclose its results.
@@ -63,11 +72,19 @@ export class JobWorker {
   readonly #closing = new AbortController();
   readonly #stop = (): void => this.#closing.abort();
   readonly #runInContext = captureAsyncContext();
+  readonly #batches: BatchCollector | undefined;
   #takenCount = 0;
 
   constructor(jobs: Jobs, options: JobWorkerOptions) {
     this.#jobs = jobs;
     this.#options = options;
+    const { batch } = options;
+    this.#batches = batch && new BatchCollector(jobs, batch, {
+      closing: this.#closing.signal,
+      onBatch: (jobs) => this.#track(jobs.length, this.#answerBatch(jobs, batch)),
+      onEnd: this.#stop,
+      onError: (error) => this.#fail(error),
+    });
     this.left = this.#leaveWhenClosing();
     this.closed = this.left.then(() => this.#errors.length > 0 ? Promise.reject(this.#errors[0]) : undefined);
     options.signal?.addEventListener("abort", this.#stop);
@@ -101,6 +118,7 @@ export class JobWorker {
    * @returns the number of dead jobs; `undefined` if the worker closes first
    */
   async drain(check: () => Promise<DrainStatus | undefined>): Promise<number | undefined> {
+    using _draining = this.#batches?.beginDrain();
     await this.ready;
     const { signal } = this.#closing;
     const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
@@ -110,7 +128,8 @@ export class JobWorker {
     for (let delayMs: number = minDelayMs; !signal.aborted;) {
       await Promise.all(this.#running);
       const countBefore = this.#takenCount;
-      const isIdle = () => this.#takenCount === countBefore && this.#running.size === 0 && !signal.aborted;
+      const isIdle = () =>
+        this.#takenCount === countBefore && this.#running.size === 0 && !this.#batches?.hasJobs && !signal.aborted;
       await sleep(delayMs, signal);
       const startedAt = realTime.now();
       if (isIdle() && (startedAt >= due.at || countBefore >= due.takenCount)) {
@@ -141,32 +160,59 @@ export class JobWorker {
 
   #takeJob(): void {
     if (this.#closing.signal.aborted) return;
-    this.#jobs.next().then(({ value }) => value ? this.#run(value) : this.#stop(), (error) => this.#fail(error));
+    if (this.#batches !== undefined) return this.#batches.addSlot();
+    this.#jobs.next().then(
+      ({ value }) => value ? this.#track(1, this.#answerJob(value)) : this.#stop(),
+      (error) => this.#fail(error),
+    );
   }
 
-  #run(job: RawJob): void {
-    this.#takenCount++;
-    const answered = this.#answerJob(job).catch((error) => this.#fail(error))
-      .finally(() => this.#running.delete(answered));
+  #track(jobCount: number, answering: Promise<void>): void {
+    this.#takenCount += jobCount;
+    const answered = answering.catch((error) => this.#fail(error)).finally(() => this.#running.delete(answered));
     this.#running.add(answered);
   }
 
   async #answerJob(job: RawJob): Promise<void> {
-    // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
-    const result = await runHandlerInTurn(() => this.#runInContext(() => Promise.resolve(job).then(this.#handleJob)));
+    const result = await this.#callHandler(job, this.#handleJob);
     const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
     // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
     this.#takeJob();
+    await this.#recordAnswer(job, answer);
+  }
+
+  /** Runs a batch. If that fails, it runs each job alone in the same attempt, so that only the bad ones fail. */
+  async #answerBatch(jobs: readonly RawJob[], batch: BatchOptions): Promise<void> {
+    const [together, answer] = await this.#callHandler(jobs, async (): Promise<[RawJob[], JobAnswer]> => {
+      const runnable = jobs.filter((job) => this.#mayRun(job));
+      return runnable.length > 1 ? [runnable, await batch.handle(runnable, this.#closing.signal)] : [[], RELEASE];
+    });
+    const answered = new Set(answer.type === "done" || answer.type === "release" ? together : []);
+    const recorded = Array.from(answered, (job) => this.#recordAnswer(job, answer));
+    for (const job of jobs.filter((job) => !answered.has(job))) {
+      recorded.push(this.#recordAnswer(job, (await this.#callHandler(job, this.#handleJob)).answer));
+    }
+    this.#takeJob();
+    await Promise.all(recorded);
+  }
+
+  #callHandler<Input, Result>(input: Input, handle: (input: Input) => Result | Promise<Result>): Promise<Result> {
+    // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
+    return runHandlerInTurn(() => this.#runInContext(() => Promise.resolve(input).then(handle)));
+  }
+
+  readonly #handleJob = (job: RawJob): JobResult | Promise<JobResult> =>
+    this.#mayRun(job) ? this.#options.handle(job, this.#closing.signal) : { answer: RELEASE };
+
+  #mayRun(job: RawJob): boolean {
+    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
+    return !(this.#closing.signal.aborted || job.signal.aborted || isExpired(job)) && job.answer === undefined;
+  }
+
+  async #recordAnswer(job: RawJob, answer: JobAnswer): Promise<void> {
     // The group gives a lost job to another worker.
     if (!isLost(job)) await job.perform(job.answer ?? answer).catch((error) => job.signal.aborted || this.#fail(error));
   }
-
-  readonly #handleJob = (job: RawJob): JobResult | Promise<JobResult> => {
-    const { signal: closing } = this.#closing;
-    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
-    if (closing.aborted || job.signal.aborted || isExpired(job)) return { answer: RELEASE };
-    return this.#options.handle(job, closing);
-  };
 
   /**
    * Answers the request of a job that is done or dead. In any other state, a later attempt may still answer it.

@@ -22,7 +22,7 @@ const DONE = { done: true, value: undefined } as const;
 export interface JobSource {
   /** Adds the worker to the group. It is called after the constructor has returned. */
   join(): Promise<void>;
-  /** Called when the worker waits for one more job. */
+  /** Called when the number of jobs that the worker waits for has changed. */
   onDemand(): void;
   /** Releases the jobs of the worker and removes it from the group. */
   leave(): Promise<void>;
@@ -38,9 +38,14 @@ export class WorkerJobs implements Jobs {
   countSpareCapacity: (() => number) | undefined;
   /** The message about the start of the worker's new filters. A hub passes it on to its client. */
   notice: string | undefined;
+  /** Called when the caller waits for a job, and {@linkcode isIdle} is true. */
+  onIdle: (() => void) | undefined;
   readonly #source: JobSource;
-  /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */
+  /** The jobs that the caller has received, unless it is a proxy. Some of them may have ended. */
   #handedOut: RawJob[] | undefined;
+  /** The length of that list at which those are removed. It doubles, since a batch may have thousands of jobs. */
+  #sweepLength = 0;
+  #isIdle = false;
   readonly #prefetched: RawJob[] = [];
   readonly #pendingReads: PendingRead<RawJob>[] = [];
   readonly #cancelled = new AbortController();
@@ -69,6 +74,24 @@ export class WorkerJobs implements Jobs {
     return this.#pendingReads.length;
   }
 
+  /** Whether the group has had no further job ready since the last one. */
+  get isIdle(): boolean {
+    return this.#isIdle;
+  }
+
+  /** Records that the group has no further job ready. */
+  markIdle(): void {
+    if (this.#isIdle) return;
+    this.#isIdle = true;
+    if (this.demand > 0) this.onIdle?.();
+  }
+
+  /** Ends the pending calls of `next()` without a job. The worker stays in its group. */
+  withdrawDemand(): void {
+    for (const pendingRead of this.#pendingReads.splice(0)) pendingRead.resolve(DONE);
+    this.#source.onDemand();
+  }
+
   /** Whether jobs wait for `next()`. The caller must take them, since no other worker can. */
   get hasPrefetched(): boolean {
     return this.#prefetched.length > 0;
@@ -95,7 +118,11 @@ export class WorkerJobs implements Jobs {
   }
 
   #handOut(job: RawJob): IteratorResult<RawJob, undefined> {
-    this.#handedOut &&= [...this.#handedOut.filter((other) => other.answer === undefined && !isLost(other)), job];
+    this.#isIdle = false;
+    if (this.#handedOut !== undefined && this.#handedOut.push(job) > this.#sweepLength) {
+      this.#handedOut = this.#handedOut.filter((other) => other.answer === undefined && !isLost(other));
+      this.#sweepLength = 2 * this.#handedOut.length;
+    }
     return { done: false, value: job };
   }
 
@@ -124,6 +151,7 @@ export class WorkerJobs implements Jobs {
     return new Promise((resolve, reject) => {
       this.#pendingReads.push({ resolve, reject });
       this.#source.onDemand();
+      if (this.#isIdle) this.onIdle?.();
     });
   }
 

@@ -11,14 +11,14 @@ import {
   parseWorkOptions,
 } from "../../core/work/fields.ts";
 import type { JobAction } from "../../core/work/job.ts";
-import { checkGroupName, type WorkRequest } from "../../core/work/work.ts";
+import { checkGroupName, MAX_WORKER_JOBS, type WorkRequest } from "../../core/work/work.ts";
 import type { SlicedTask } from "../../platform/async/sliced_task.ts";
 import { EnvelopeError, toRecord } from "./envelope.ts";
 import { readFields } from "./message.ts";
 import { parseFilters } from "./subscribe_request.ts";
 
 /** The number of jobs that a client wants to have at once in one group. */
-const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
+const CAPACITY_FIELD = createIntegerSyntax(0, MAX_WORKER_JOBS);
 
 /**
  * Parses the payload of a `__work`.
@@ -26,13 +26,15 @@ const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
  * @throws {EnvelopeError} If a field is missing or invalid.
  * @throws {BusError} If the name of the group is invalid.
  */
-export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
-  const { topic } = readFields<"__work">(payload);
+export function* parseWork(
+  payload: unknown,
+): SlicedTask<{ request: WorkRequest; capacity: number; reportsIdle: boolean }> {
+  const { topic, idle } = readFields<"__work">(payload);
   const fields = toFields(payload);
   const group = parseGroup(payload);
   const filters = topic === undefined ? undefined : yield* parseFilters(topic);
   const request = { group, filters, options: parseWorkOptions(fields) };
-  return { request, capacity: parseField(fields, "jobs", CAPACITY_FIELD) ?? 1 };
+  return { request, capacity: parseField(fields, "jobs", CAPACITY_FIELD) ?? 1, reportsIdle: idle === true };
 }
 
 /**

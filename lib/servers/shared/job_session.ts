@@ -91,6 +91,11 @@ export class JobSession {
     return this.#jobs instanceof WorkerJobs && this.#jobs.hasPrefetched;
   }
 
+  /** Sets the function that is called when {@linkcode take} waits, and the group has no further job ready. */
+  watchIdle(onIdle: () => void): void {
+    if (this.#jobs instanceof WorkerJobs) this.#jobs.onIdle = onIdle;
+  }
+
   /** Whether the session holds a job. */
   has(name: string): boolean {
     return this.#activeJobs.has(name);

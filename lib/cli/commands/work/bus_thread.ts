@@ -8,10 +8,12 @@ import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
+import { encodeEventJson } from "../../../core/event/json.ts";
 import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_filters.ts";
-import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
+import { createBatchLog, isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { logLine } from "../../output/failure.ts";
@@ -21,20 +23,26 @@ import type { Handler } from "./handler.ts";
 /** Time for which a job waits if the bus has not reported its identity, in milliseconds. */
 const IDENTITY_RETRY_DELAY_MS = 1000;
 
-/** A job for the main thread. */
+const NEWLINE = Uint8Array.of(10);
+
+/** A job for the main thread. A batch has the form of its first job, with a line for each job as the payload. */
 export interface ReceivedJob {
   readonly type: "job";
   /** Identifies this attempt. */
   readonly name: string;
   /** Identifies the job among those of all buses and groups, at whichever address a worker reaches its bus. */
   readonly key: string;
+  readonly jobCount: number;
   readonly attempt: number;
   readonly event: EventParts;
 }
 
 /** A message from the main thread: a new worker, with a port of its own. */
 export interface StartWorkerMessage {
-  readonly settings: Pick<Handler, "group" | "filters" | "concurrency" | "options" | "drains" | "sendsReplies">;
+  readonly settings: Pick<
+    Handler,
+    "group" | "filters" | "concurrency" | "batch" | "options" | "drains" | "sendsReplies"
+  >;
   readonly port: MessagePort;
 }
 
@@ -62,24 +70,25 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  * @throws {BusError} If the worker cannot continue.
  */
 async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
-  const { group, filters, options, concurrency, drains, sendsReplies } = settings;
+  const { group, filters, options, concurrency, batch, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
   if (bus.catalog !== undefined) await bus.identity();
   const checkDrain = drains ? await beginDrain(bus, group, filters) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */
-  const pending = new Map<string, { readonly job: RawJob; resolve(result: JobResult): void }>();
+  const pending = new Map<string, { perform(action: JobAction): void; resolve(result: JobResult): void }>();
   let takenCount = 0;
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
     else if (isAnswer(data.action)) pending.get(data.name)?.resolve({ answer: data.action, value: data.value });
-    else pending.get(data.name)?.job.perform(data.action);
+    else pending.get(data.name)?.perform(data.action);
   };
 
-  /** Lets the main thread handle a job. */
-  async function relayJob(job: RawJob): Promise<JobResult> {
+  /** Lets the main thread run one command for some jobs. If one of them is aborted, it stops the command. */
+  async function relayCommand(jobs: readonly RawJob[]): Promise<JobResult> {
     const name = `${++takenCount}`;
-    const { id, time, topic, attempt, headers, signal } = job;
+    const [job] = jobs;
+    const { id, time, topic, attempt } = job;
     let key;
     try {
       // A server may have restarted with another bus, so ask each time.
@@ -89,12 +98,17 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
       warn(group, `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
       return { answer: { type: "release", delayMs: IDENTITY_RETRY_DELAY_MS, reason: error.message } };
     }
-    if (signal.aborted) return { answer: { type: "release" } };
-    signal.addEventListener("abort", () => postReport(port, { type: "aborted", name }));
-    // Transfer a copy of the payload, since the bus may still use the original.
-    const payload = job.payload.slice();
-    postReport(port, { type: "job", name, key, attempt, event: { id, time, topic, payload, headers } }, payload.buffer);
-    const result = await new Promise<JobResult>((resolve) => pending.set(name, { job, resolve }));
+    if (jobs.some(({ signal }) => signal.aborted)) return { answer: { type: "release" } };
+    const reportAbort = () => postReport(port, { type: "aborted", name });
+    for (const { signal } of jobs) signal.addEventListener("abort", reportAbort);
+    const input = batch ? concatBytes(jobs.flatMap((job) => [encodeEventJson(job), NEWLINE])) : job.payload;
+    // Transfer a copy, since the bus may still use a payload.
+    const payload = input.slice();
+    const event = { id, time, topic, payload, headers: job.headers };
+    postReport(port, { type: "job", name, key, jobCount: jobs.length, attempt, event }, payload.buffer);
+    const log = jobs.length > 1 ? createBatchLog(jobs) : undefined;
+    const perform = (action: JobAction) => log && action.type === "log" ? log(action) : job.perform(action);
+    const result = await new Promise<JobResult>((resolve) => pending.set(name, { perform, resolve }));
     pending.delete(name);
     return result;
   }
@@ -105,7 +119,8 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     retries: options.retries,
     concurrency,
     signal: stopping.signal,
-    handle: relayJob,
+    handle: (job) => relayCommand([job]),
+    batch: batch && { ...batch, handle: async (jobs) => (await relayCommand(jobs)).answer },
     sendReply: sendsReplies ? sendReply : undefined,
   });
   // A failure reaches `closed`, too.

@@ -46,6 +46,14 @@ function toAbsolutePath(path: string): string {
   return path.startsWith("/") ? path : `${Deno.cwd()}/${path}`.replace(/\/\.(?=\/|$)/g, "") || "/";
 }
 
+/** Returns the environment of a batch's command, which finds the other fields of its jobs in its input. */
+export function buildBatchEnvironment(
+  shared: readonly EnvironmentEntry[],
+  { attempt, group }: RawJob,
+): EnvironmentEntry[] {
+  return [...shared, toCString(`OLLIE_ATTEMPT=${attempt}`), toCString(`OLLIE_GROUP=${group}`)];
+}
+
 /** Returns the environment of one job's command: the shared variables and those of the job. */
 export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: RawJob): EnvironmentEntry[] {
   const trace = parseTraceparent(job.headers?.traceparent);

@@ -19,8 +19,8 @@ export interface WorkerOptions {
   readonly cancelled: AbortSignal;
   /** Called once the group exists. */
   onReady(): void;
-  /** Handles a job. `key` identifies it among those of all buses and groups. */
-  handle(job: RawJob, key: string): Promise<JobResult>;
+  /** Handles a job, or a batch in the form of one. {@linkcode ReceivedJob} explains the other arguments. */
+  handle(job: RawJob, key: string, jobCount: number): Promise<JobResult>;
 }
 
 /**
@@ -30,7 +30,7 @@ export interface WorkerOptions {
  * @throws {CommandError} If the worker cannot continue.
  */
 export async function runWorker(
-  { group, filters, concurrency, options, drains, sendsReplies }: Handler,
+  { group, filters, concurrency, batch, options, drains, sendsReplies }: Handler,
   { thread, stopped, cancelled, onReady, handle }: WorkerOptions,
 ): Promise<number | undefined> {
   const { port1: port, port2 } = new MessageChannel();
@@ -38,7 +38,7 @@ export async function runWorker(
   const running = new Map<string, { readonly stop: AbortController; readonly answered: Promise<void> }>();
   let failure: unknown;
 
-  async function answerJob({ name, key, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
+  async function answerJob({ name, key, jobCount, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
     let result: JobResult = { answer: { type: "release" } };
     const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
     const job = new RawJob(event, {
@@ -51,7 +51,7 @@ export async function runWorker(
     });
     try {
       // The job may have been in flight when the user cancelled the commands.
-      if (!cancelled.aborted) result = await handle(job, key);
+      if (!cancelled.aborted) result = await handle(job, key, jobCount);
     } catch (error) {
       // Stop the worker, since the next job would fail in the same way.
       failure ??= error;
@@ -70,7 +70,7 @@ export async function runWorker(
       running.set(data.name, { stop, answered: answerJob(data, stop.signal) });
     };
   });
-  const settings = { group, filters, concurrency, options, drains, sendsReplies };
+  const settings = { group, filters, concurrency, batch, options, drains, sendsReplies };
   thread.postMessage({ settings, port: port2 } satisfies StartWorkerMessage, [port2]);
   const listeners = new AbortController();
   const { signal } = listeners;

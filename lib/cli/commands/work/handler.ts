@@ -4,13 +4,14 @@
  *
  * @module
  */
+import { type BatchLimits, checkBatchLimits } from "../../../core/work/batch_collector.ts";
 import { parseWorkOptions } from "../../../core/work/fields.ts";
 import { checkGroupName, DEFAULT_JOB_HISTORY, type RawWorkOptions } from "../../../core/work/work.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
-import { parseCount, parseTimeout } from "../../options/quantity.ts";
+import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
 
 /** Highest exit status of a command. */
 const MAX_EXIT_STATUS = 255;
@@ -25,6 +26,8 @@ export const HANDLER_OPTIONS = {
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
   new: { short: "n", help: "skip the stored events, if the group is new" },
   reply: { help: "answer requests with the output of the command" },
+  batch: { value: "N", help: "run one command for up to N jobs, each a line of JSON as from ollie sub --json" },
+  "batch-wait": { value: "DURATION", help: "start a batch that is not full after DURATION (default: 1s)" },
 
   retries: { heading: "Failures and retries", value: "N", help: "retry a failed job up to N times (default: 5)" },
   backoff: {
@@ -67,8 +70,10 @@ export interface Handler {
   readonly group: string;
   /** Filters of the worker; `undefined` stands for those of the group. */
   readonly filters: readonly string[] | undefined;
-  /** Maximum number of jobs at a time. */
+  /** Maximum number of commands at a time. */
   readonly concurrency: number;
+  /** The limits of a batch; `undefined` if each job has a command of its own. */
+  readonly batch: BatchLimits | undefined;
   /** Options of the worker. */
   readonly options: Omit<RawWorkOptions, "signal">;
   /** Whether the worker stops when its group has no work left. */
@@ -92,8 +97,11 @@ export interface Handler {
 export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, command: readonly string[]): Handler {
   const { group, event, jobs, timeout, retries, backoff, order, rate, limit, history, reply } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
+  const concurrency = parseCount(jobs ?? "1", "--jobs");
+  const batch = parseBatchLimits(values);
   try {
     checkGroupName(group);
+    if (batch !== undefined) checkBatchLimits(group, batch, concurrency);
   } catch (error) {
     throw new UsageError(errorMessage(error));
   }
@@ -114,7 +122,8 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     command,
     group,
     filters: event.length === 0 ? undefined : parseFilters(event),
-    concurrency: parseCount(jobs ?? "1", "--jobs"),
+    concurrency,
+    batch,
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),
     sendsReplies: reply,
@@ -122,6 +131,19 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
       get: (name) => fields[name],
       refuse: (name, problem) => new UsageError(`--${name} ${problem}`),
     }),
+  };
+}
+
+function parseBatchLimits(values: OptionValues<typeof HANDLER_OPTIONS>): BatchLimits | undefined {
+  const { batch, "batch-wait": wait, reply } = values;
+  if (batch === undefined) {
+    if (wait !== undefined) throw new UsageError("--batch-wait needs --batch N");
+    return undefined;
+  }
+  if (reply) throw new UsageError("--batch and --reply do not go together: each request needs its own answer");
+  return {
+    size: parseCount(batch, "--batch"),
+    waitMs: wait === undefined ? undefined : parseDuration(wait, "--batch-wait"),
   };
 }
 

@@ -8,6 +8,8 @@
  * | one of `--dead-on` | is dead |
  * | any other, a signal, a timeout | is tried again, or is dead after the last attempt |
  *
+ * The first two rows apply to all jobs of a batch. After the others, the worker runs each of its jobs alone.
+ *
  * A service manager or a shutdown may send SIGTERM to the commands together with their worker. So while the worker is
  * stopping, a failure in the last row of the table does not count as an attempt, unless it is a timeout.
  *
@@ -28,7 +30,7 @@ import { logLine } from "../../output/failure.ts";
 import { toSignalStatus } from "../../signals.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
-import { buildJobEnvironment } from "./environment.ts";
+import { buildBatchEnvironment, buildJobEnvironment } from "./environment.ts";
 import type { Handler } from "./handler.ts";
 import { type CommandResult, runCommand } from "./run_command.ts";
 import { type EnvironmentEntry, SystemError } from "./system.ts";
@@ -73,10 +75,12 @@ export class JobHandler {
    *
    * @param job the job; aborting its signal terminates the command
    * @param key identifies the job among those of all buses and groups
+   * @param jobCount number of the jobs that `job` stands for, if it is a batch
    * @throws {CommandError} If the command cannot be started, and never has been.
    */
-  async handle(job: RawJob, key: string): Promise<JobResult> {
+  async handle(job: RawJob, key: string, jobCount: number): Promise<JobResult> {
     const { command: [program], options } = this.#handlerConfig;
+    const log = (outcome: string) => this.#log(job, jobCount, outcome);
     // The commands of other jobs may have taken all file descriptors. Each has three.
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, key), () => {
       this.#warn(
@@ -93,21 +97,23 @@ export class JobHandler {
       if (!this.#context.children.hasStarted(program)) throw result;
       return { answer: await this.#releaseUnstarted(result.message) };
     }
-    if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job) };
+    if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job, log) };
     if (result?.endedBy === "abort") {
-      this.#log(job, "was stopped: the job was cancelled or restarted, or this worker has lost its lease");
+      log(
+        `was stopped: ${jobCount > 1 ? "a" : "the"} job was cancelled or restarted, or this worker has lost its lease`,
+      );
     }
     if (result === undefined || result.endedBy === "abort") return { answer: { type: "release" } };
     const answer = this.#toOutcome(job, result);
     if (answer.type === "retry" && result.endedBy === undefined && await this.#isStopping(result.status)) {
-      this.#log(job, `does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
+      log(`does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
       return { answer: { type: "release", reason: answer.reason } };
     }
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
     if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
-    this.#log(job, `failed: ${summary}${isDead ? "; the job is dead" : ""}`);
+    log(`failed: ${summary}${jobCount > 1 ? "; its jobs run alone" : isDead ? "; the job is dead" : ""}`);
     return { answer };
   }
 
@@ -116,13 +122,13 @@ export class JobHandler {
    * attempt still runs.
    */
   async #run(job: RawJob, key: string): Promise<CommandResult | undefined> {
-    const { command, timeoutMs, sendsReplies } = this.#handlerConfig;
+    const { command, timeoutMs, sendsReplies, batch } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
     using attempt = await attempts.begin(key, job.attempt > 1, signal);
     if (attempt === undefined || signal.aborted) return undefined;
-    const environment = buildJobEnvironment(this.#context.environment, job);
+    const environment = (batch ? buildBatchEnvironment : buildJobEnvironment)(this.#context.environment, job);
     const log = (text: string) => job.log(text);
     const run = { command, input: job.payload, environment, capturesStdout: sendsReplies, log, timeoutMs, signal };
     return await runCommand(run, attempt, children);
@@ -144,9 +150,9 @@ export class JobHandler {
     return { type: "release", delayMs: START_RETRY_DELAY_MS, reason };
   }
 
-  #postpone(job: RawJob): JobOutcome {
+  #postpone(job: RawJob, log: (outcome: string) => void): JobOutcome {
     const reason = "a process of an earlier attempt still runs, and cannot be ended";
-    this.#log(job, `must wait: ${reason}`);
+    log(`must wait: ${reason}`);
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
@@ -179,8 +185,9 @@ export class JobHandler {
     return computeJobBackoffMs(count, { ...this.#handlerConfig.options, retries: Infinity }) ?? 0;
   }
 
-  #log({ id, topic, attempt }: RawJob, outcome: string): void {
+  #log({ id, topic, attempt }: RawJob, jobCount: number, outcome: string): void {
     const event = `${sanitizeTopic(topic)} ${toSingleLine(id)}`;
-    logLine("ollie work", `${this.#handlerConfig.group}: attempt ${attempt} of ${event} ${outcome}`);
+    const subject = jobCount > 1 ? `the batch of ${jobCount} jobs from` : `attempt ${attempt} of`;
+    logLine("ollie work", `${this.#handlerConfig.group}: ${subject} ${event} ${outcome}`);
   }
 }

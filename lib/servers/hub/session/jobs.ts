@@ -72,7 +72,7 @@ export class SessionJobs {
    * @throws {BusError} If the client may not join, or the bus refuses the worker.
    */
   *handleWork(payload: unknown, ref: unknown): SlicedTask {
-    const { request, capacity } = yield* parseWork(payload);
+    const { request, capacity, reportsIdle } = yield* parseWork(payload);
     const { group, filters, options } = request;
     // It takes a millisecond to open a group.
     yield* endExpiredTurn();
@@ -85,6 +85,7 @@ export class SessionJobs {
         throw new EnvelopeError(`cannot change the filters of a worker in the group ${group}: send __leave first`);
       }
       existing.capacity = capacity;
+      if (reportsIdle) this.#reportIdle(existing);
       existing.wakeup.notify();
       return this.#confirmWork(group, ref);
     }
@@ -99,7 +100,13 @@ export class SessionJobs {
     const jobs = new JobSession(this.#context.bus, request, client);
     const worker: Worker = { jobs, ref, capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
+    if (reportsIdle) this.#reportIdle(worker);
     this.#sendJobs(group, worker).then(this.#session.reserveRequest("worker", request, ref));
+  }
+
+  /** Notifies the client from now on when it has room for a job, and none is ready. */
+  #reportIdle({ jobs }: Worker): void {
+    jobs.watchIdle(() => this.#session.sendControl("__idle", { group: jobs.request.group }));
   }
 
   /** Sends jobs until the client leaves the group. */

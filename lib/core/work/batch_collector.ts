@@ -1,0 +1,193 @@
+/**
+ * Collects the jobs of a worker into batches. The group hands out each job by its usual rules. So a batch has only jobs
+ * that may run at the same time, and each of them has its own lease.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { MAX_TIMER_MS, programTime, realTime } from "../../platform/time/clock.ts";
+import { MAX_PAYLOAD_BYTES } from "../event/limits.ts";
+import type { RawJob } from "./job.ts";
+import { type Jobs, MAX_WORKER_JOBS } from "./work.ts";
+import { WorkerJobs } from "./worker_jobs.ts";
+
+/** Default time for which the first job of a batch waits for others, in milliseconds. */
+export const DEFAULT_BATCH_WAIT_MS = 1000;
+
+/** Bytes of payloads at which a batch is full. */
+const MAX_BATCH_BYTES = MAX_PAYLOAD_BYTES;
+
+/** Maximum number of jobs that are asked for at once. Their sizes are unknown until they arrive. */
+const MAX_REQUESTED_JOBS = 128;
+
+/** The limits of a worker's batches. */
+export interface BatchLimits {
+  /** Maximum number of jobs in a batch. */
+  readonly size: number;
+  /** Maximum time for which a job waits for others, in milliseconds. `@default {1000}` */
+  readonly waitMs?: number | undefined;
+}
+
+/** The worker of a {@linkcode BatchCollector}. */
+export interface BatchReceiver {
+  /** Aborted when the worker begins to close. It then receives each job at once, so that it can release it. */
+  readonly closing: AbortSignal;
+  onBatch(jobs: readonly RawJob[]): void;
+  /** Called when the worker was cancelled. */
+  onEnd(): void;
+  onError(error: unknown): void;
+}
+
+/** @throws {BusError} If a worker would hold more jobs than a hub allows. */
+export function checkBatchLimits(group: string, { size }: BatchLimits, concurrency = 1): void {
+  if (size * concurrency <= MAX_WORKER_JOBS) return;
+  throw new BusError(
+    "invalid",
+    `cannot work on the group ${group} with ${concurrency} × ${size} jobs at once: a worker holds ` +
+      `${MAX_WORKER_JOBS} at most; use smaller batches, or several workers`,
+  );
+}
+
+/** Passes a batch to its worker for each call of {@linkcode addSlot}. */
+export class BatchCollector {
+  readonly #jobs: Jobs;
+  /** The same jobs, unless a custom backend has its own class. A batch that is not full then always waits. */
+  readonly #source: WorkerJobs | undefined;
+  readonly #limits: BatchLimits;
+  readonly #receiver: BatchReceiver;
+  readonly #collected: RawJob[] = [];
+  /** The jobs that have failed before. Each runs alone, since it would probably fail a batch or kill its worker. */
+  readonly #suspects: RawJob[] = [];
+  #collectedBytes = 0;
+  /** The largest payload since the last batch began; `undefined` before the first job. */
+  #largestBytes: number | undefined;
+  #freeSlots = 0;
+  #requestedCount = 0;
+  #withdrawalCount = 0;
+  #drainCount = 0;
+  #cancelWait: (() => void) | undefined;
+  #hasWaited = false;
+  #isUpdateScheduled = false;
+
+  constructor(jobs: Jobs, limits: BatchLimits, receiver: BatchReceiver) {
+    this.#jobs = jobs;
+    this.#source = jobs instanceof WorkerJobs ? jobs : undefined;
+    this.#limits = limits;
+    this.#receiver = receiver;
+    if (this.#source !== undefined) this.#source.onIdle = this.#scheduleUpdate;
+    receiver.closing.addEventListener("abort", () => this.#update());
+  }
+
+  /** Whether jobs wait for their batch. */
+  get hasJobs(): boolean {
+    return this.#collected.length + this.#suspects.length > 0;
+  }
+
+  /** Asks for one more batch. */
+  addSlot(): void {
+    this.#freeSlots++;
+    this.#update();
+  }
+
+  /** Begins each batch as soon as no further job is ready, until the result is disposed of. */
+  beginDrain(): Disposable {
+    this.#drainCount++;
+    this.#scheduleUpdate();
+    return { [Symbol.dispose]: () => void this.#drainCount-- };
+  }
+
+  /** Updates once for all jobs that have arrived together. */
+  readonly #scheduleUpdate = (): void => {
+    if (this.#isUpdateScheduled) return;
+    this.#isUpdateScheduled = true;
+    realTime.queueMicrotask(() => {
+      this.#isUpdateScheduled = false;
+      this.#update();
+    });
+  };
+
+  #update(): void {
+    const { closing } = this.#receiver;
+    while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && (this.#isDue() || this.#suspects.length > 0)) {
+      this.#freeSlots--;
+      const isDue = this.#collected.length > 0 && (closing.aborted || this.#isDue());
+      this.#receiver.onBatch(isDue ? this.#takeBatch() : this.#suspects.splice(0, 1));
+    }
+    if (this.#freeSlots > 0 && !closing.aborted) this.#requestJobs();
+    else this.#withdrawRequests();
+  }
+
+  #isDue(): boolean {
+    const { length } = this.#collected;
+    if (length >= this.#limits.size || this.#collectedBytes >= MAX_BATCH_BYTES) return true;
+    // Until the counts are equal, some jobs are on their way from the source to this collector.
+    const isIdle = this.#source !== undefined && this.#source.isIdle && this.#source.demand === this.#requestedCount;
+    return length > 0 && (this.#hasWaited || (this.#drainCount > 0 && isIdle));
+  }
+
+  #takeBatch(): RawJob[] {
+    let count = 0;
+    let bytes = 0;
+    this.#largestBytes = 0;
+    for (const { payload } of this.#collected) {
+      if (count === this.#limits.size || bytes >= MAX_BATCH_BYTES) break;
+      count++;
+      bytes += payload.length;
+      this.#largestBytes = Math.max(this.#largestBytes, payload.length);
+    }
+    this.#collectedBytes -= bytes;
+    const batch = this.#collected.splice(0, count);
+    // The jobs that remain keep the time of their wait.
+    if (this.#collected.length === 0) this.#endWait();
+    return batch;
+  }
+
+  #endWait(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = undefined;
+    this.#hasWaited = false;
+  }
+
+  /** Asks for as many jobs as the next batch probably has room for. */
+  #requestJobs(): void {
+    const roomInBytes = MAX_BATCH_BYTES - this.#collectedBytes;
+    const count = Math.min(
+      this.#limits.size - this.#collected.length,
+      Math.ceil(roomInBytes / (this.#largestBytes ?? roomInBytes)),
+      MAX_REQUESTED_JOBS,
+    );
+    const withdrawals = this.#withdrawalCount;
+    for (; this.#requestedCount < count; this.#requestedCount++) {
+      this.#jobs.next().then(({ value: job }) => {
+        if (job !== undefined) this.#add(job);
+        else if (withdrawals === this.#withdrawalCount) this.#receiver.onEnd();
+      }, this.#receiver.onError);
+    }
+  }
+
+  /** Leaves further jobs to other workers, while this one cannot begin them. */
+  #withdrawRequests(): void {
+    if (this.#source === undefined || this.#source.demand === 0) return;
+    this.#withdrawalCount++;
+    this.#requestedCount -= this.#source.demand;
+    this.#source.withdrawDemand();
+  }
+
+  #add(job: RawJob): void {
+    this.#requestedCount--;
+    this.#largestBytes = Math.max(this.#largestBytes ?? 0, job.payload.length);
+    if (job.attempt > 1) {
+      this.#suspects.push(job);
+    } else {
+      this.#collected.push(job);
+      this.#collectedBytes += job.payload.length;
+      this.#cancelWait ??= programTime.startTimeout(() => {
+        this.#hasWaited = true;
+        this.#update();
+      }, Math.min(this.#limits.waitMs ?? DEFAULT_BATCH_WAIT_MS, MAX_TIMER_MS));
+    }
+    // A worker that closes must have the job before it leaves its group, or the attempt would count.
+    if (this.#receiver.closing.aborted) this.#update();
+    else this.#scheduleUpdate();
+  }
+}

@@ -1,0 +1,30 @@
+/** The rules of `ollie work --batch`, for a test of any bus. */
+import assert from "node:assert/strict";
+import { ollie } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
+
+/** Publishes the numbers from 0 as rows. */
+export async function publishRows(bus: string, count: number): Promise<void> {
+  const stdin = Array.from({ length: count }, (_, number) => `${number}\n`).join("");
+  const { code, stderr } = await callOllie(["pub", "-l", bus, "row"], { stdin });
+  assert.equal(code, 0, stderr);
+}
+
+/** Drains the group `g` in batches, with a script for `sh`. A batch that waits to be full makes the test hang. */
+export function drainInBatches(bus: string, options: readonly string[], script: string) {
+  return ollie(["work", "-g", "g", "--drain", "--batch-wait", "1h", ...options, bus, "--", "sh", "-c", script]);
+}
+
+/** Checks on an empty bus that each row is loaded once, and that a bad one dies alone. */
+export async function checkBadRow(bus: string): Promise<void> {
+  await publishRows(bus, 25);
+  const script = `rows=$(cat); case $rows in *'"payload":13}'*) exit 1 ;; esac; echo "$rows"; echo`;
+  const { code, stdout, stderr } = await drainInBatches(bus, ["--batch", "10", "--retries", "0"], script);
+  assert.equal(code, 1, stderr);
+  const batches = stdout.trim().split("\n\n").map((batch) => batch.split("\n"));
+  assert.deepEqual(batches.map(({ length }) => length), [10, ...Array(9).fill(1), 5]);
+  const lines = (await callOllie(["events", "--json", bus])).stdout.trim().split("\n");
+  assert.deepEqual(batches.flat(), lines.toSpliced(13, 1));
+  assert.match(stderr, /the batch of 10 jobs from row \S+ failed: exit status 1; its jobs run alone\n/);
+  assert.match(stderr, /; 1 job has died/);
+}

@@ -1,0 +1,148 @@
+/** Workers that take their jobs in batches: on a bus, and through a hub. */
+import assert from "node:assert/strict";
+import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import type { BatchWorkOptions, Job, OpenedBus } from "../../../mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { replaceMethod } from "../../support/replace.ts";
+
+const FOR_EVER = 3_600_000;
+
+/** Runs a test on a bus and on its hub's client. Both have the group `g`, which keeps all events. */
+function test(name: string, run: (bus: OpenedBus) => Promise<void>): void {
+  for (const place of ["on a bus", "through a hub"]) {
+    Deno.test(`${place}, ${name}`, async () => {
+      await using store = new MemoryBus();
+      const creator = store.work("g", ">");
+      await creator.ready;
+      await creator.return();
+      await using hub = await serveHub(store, { port: 0, dashboard: false, maxMessageBytes: 10_000_000 });
+      await using client = new HubBus(hub.url);
+      using _warnings = replaceMethod(console, "warn", () => {});
+      await run(wrapBus(place === "on a bus" ? store : client));
+    });
+  }
+}
+
+async function publishNumbers(bus: OpenedBus, count: number, toTopic = (_: number) => "n"): Promise<string[]> {
+  const results = await Promise.all(Array.from({ length: count }, (_, number) => bus.publish(toTopic(number), number)));
+  return results.map(({ id }) => id);
+}
+
+/** Drains the group, and returns the values of each call of the handler. */
+async function drain(bus: OpenedBus, options: BatchWorkOptions, handle: (jobs: Job[]) => unknown = () => {}) {
+  const calls: unknown[][] = [];
+  await using worker = bus.workInBatches("g", ">", (jobs) => {
+    calls.push(jobs.map(({ detail }) => detail));
+    return handle(jobs);
+  }, { batchWaitMs: FOR_EVER, onError: () => {}, ...options });
+  const { dead } = await within(worker.drain(), "the end of the drain");
+  return { calls, dead };
+}
+
+test("a drain fills its batches, and begins the last one without waiting", async (bus) => {
+  await publishNumbers(bus, 1100);
+  const { calls } = await drain(bus, { batchSize: 500 });
+  assert.deepEqual(calls.map(({ length }) => length), [500, 500, 100]);
+  assert.deepEqual(calls.flat(), Array.from({ length: 1100 }, (_, number) => number));
+  assert.equal((await bus.jobs.list())[0].done, 1100);
+});
+
+test("a batch that is not full begins after its wait", async (bus) => {
+  await publishNumbers(bus, 3);
+  const values: unknown[] = [];
+  await using _worker = bus.workInBatches("g", ">", (jobs) => values.push(...jobs), { batchWaitMs: 10 });
+  await until("three jobs", () => values.length === 3);
+});
+
+test("a batch is full at 10 MiB", async (bus) => {
+  for (let count = 0; count < 4; count++) await bus.publish("n", "x".repeat(3_600_000));
+  const { calls } = await drain(bus, {});
+  assert.deepEqual(calls.map(({ length }) => length), [3, 1]);
+});
+
+test("one bad job of a batch dies alone, even without retries", async (bus) => {
+  await publishNumbers(bus, 3);
+  const errors: unknown[] = [];
+  const result = await drain(bus, { retries: 0, onError: (_, job) => errors.push(job.detail) }, (jobs) => {
+    if (jobs.some(({ detail }) => detail === 1)) throw new Error("bad");
+  });
+  assert.deepEqual([result, errors], [{ calls: [[0, 1, 2], [0], [1], [2]], dead: 1 }, [1]]);
+  assert.equal((await bus.jobs.list())[0].done, 2);
+});
+
+test("the jobs of a batch that times out run alone in their first attempt", async (bus) => {
+  await publishNumbers(bus, 2);
+  const attempts: number[] = [];
+  const { dead } = await drain(bus, { retries: 0, timeoutMs: 300 }, async ([job, other]) => {
+    if (other === undefined) attempts.push(job.attempt);
+    else await new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+  });
+  assert.deepEqual([attempts, dead], [[1, 1], 0]);
+});
+
+test("an answer to one job of a batch stands, and its retry runs alone", async (bus) => {
+  await publishNumbers(bus, 4);
+  const result = await drain(bus, { backoffMs: [0, 0] }, async (jobs) => {
+    if (jobs.length > 1) await Promise.all([jobs[0].fail("bad"), jobs[1].retry(), jobs[2].retry()]);
+  });
+  assert.deepEqual([result.calls.sort(), result.dead], [[[0, 1, 2, 3], [1], [2]], 1]);
+});
+
+test("a batch has only jobs that may run at the same time", async (bus) => {
+  const toTopic = (number: number) => `n.${number % 3}`;
+  const orderer = bus.work("g", ">", () => {}, { order: "topic" });
+  await orderer.ready;
+  await orderer.close();
+  await publishNumbers(bus, 9, toTopic);
+  const { calls } = await drain(
+    bus,
+    {},
+    (jobs) => assert.equal(new Set(jobs.map((job) => job.topic)).size, jobs.length),
+  );
+  assert.deepEqual(calls[0], [0, 1, 2]);
+  assert.deepEqual(calls.flat().filter((number) => Number(number) % 3 === 1), [1, 4, 7]);
+  assert.equal(calls.flat().length, 9);
+});
+
+test("concurrency counts batches", async (bus) => {
+  await publishNumbers(bus, 2400);
+  const allRunning = Promise.withResolvers<void>();
+  let running = 0;
+  const { calls } = await drain(bus, { batchSize: 600, concurrency: 4 }, () => {
+    if (++running === 4) allRunning.resolve();
+    return allRunning.promise;
+  });
+  assert.deepEqual(calls.map(({ length }) => length), [600, 600, 600, 600]);
+});
+
+test("a worker whose batch runs leaves further jobs to the others", async (bus) => {
+  const [started, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  await using _busy = bus.workInBatches("g", ">", () => (started.resolve(), finished.promise), { batchWaitMs: 0 });
+  try {
+    await bus.publish("n", "first");
+    await within(started.promise, "the first batch");
+    await publishNumbers(bus, 3);
+    const values = new Set<unknown>();
+    await using _other = bus.work("g", ">", ({ detail }) => values.add(detail));
+    await until("three jobs of the other worker", () => values.size === 3);
+  } finally {
+    finished.resolve();
+  }
+});
+
+test("a worker that closes gives back the jobs that wait for their batch, at no cost", async (bus) => {
+  await publishNumbers(bus, 3);
+  const worker = bus.workInBatches("g", ">", () => assert.fail(), { batchWaitMs: FOR_EVER });
+  await until("three jobs that are taken", async () => (await bus.jobs.list())[0].jobs.running === 3);
+  await worker.close();
+  const jobs = await bus.jobs.jobs("g");
+  assert.deepEqual(jobs.map(({ state, failures }) => `${state} ${failures}`), Array(3).fill("waiting 0"));
+});
+
+test("a worker refuses replies, and more jobs than it can hold", async (bus) => {
+  // @ts-expect-error: a batch has no reply.
+  assert.throws(() => bus.workInBatches("g", ">", () => {}, { reply: true }), /the option reply is unknown/);
+  assert.throws(() => bus.workInBatches("g", ">", () => {}, { batchSize: 5001, concurrency: 2 }), /10000 at most/);
+  assert.equal((await bus.jobs.list())[0].workers, 0);
+});

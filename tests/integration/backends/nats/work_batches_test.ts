@@ -1,0 +1,16 @@
+/** `ollie work --batch` on NATS. */
+import { checkBadRow } from "../../../cli/commands/work_batches.ts";
+import { startListening } from "../../../support/ollie.ts";
+import { NatsServer } from "./nats_server.ts";
+
+Deno.test("on NATS, a bad row of a batch dies alone", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await checkBadRow(server.url());
+});
+
+Deno.test("through a hub on NATS, a bad row of a batch dies alone", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  const { running, address } = await startListening("hub", ["-l", "0", server.url()]);
+  await using _hub = running;
+  await checkBadRow(address.replace("http", "ws"));
+});

@@ -1,0 +1,80 @@
+/** `ollie work --batch`: one command for many jobs. */
+import assert from "node:assert/strict";
+import { openBus } from "../../../../mod.ts";
+import { checkBadRow, drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
+import { startWork } from "../../../cli/commands/working.ts";
+import { until } from "../../../support/deadline.ts";
+import { startListening } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+
+function testOnEachBus(name: string, run: (bus: string, directory: string) => Promise<void>): void {
+  for (const kind of ["a directory", "SQLite", "a hub"]) {
+    Deno.test(`on ${kind}, ${name}`, async () => {
+      using directory = temporaryDirectory();
+      const store = kind === "a directory" ? `${directory.path}/bus` : `sqlite:${directory.path}/bus.db`;
+      const hub = kind === "a hub" ? await startListening("hub", ["-l", "0", store]) : undefined;
+      await using _hub = hub?.running;
+      await run(hub?.address.replace("http", "ws") ?? store, directory.path);
+    });
+  }
+}
+
+testOnEachBus("a bad row of a batch dies alone", checkBadRow);
+
+testOnEachBus("status 75 postpones a whole batch, at no cost", async (bus, directory) => {
+  await publishRows(bus, 3);
+  const script = `if mkdir ${directory}/once 2>/dev/null; then exit 75; fi; echo "$OLLIE_ATTEMPT"; wc -l >&2`;
+  const { code, stdout, stderr } = await drainInBatches(
+    bus,
+    ["--batch", "9", "--retries", "0", "--backoff", "1ms"],
+    script,
+  );
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^(1\n)+$/);
+  assert.equal(stderr.match(/^ *\d+$/gm)?.reduce((sum, count) => sum + Number(count), 0), 3);
+});
+
+testOnEachBus("each job of a batch finds its output", async (bus) => {
+  await publishRows(bus, 3);
+  await drainInBatches(bus, ["--batch", "9"], "echo loaded $(wc -l)");
+  for (const id of (await callOllie(["events", "-f", "{id}", bus])).stdout.trim().split("\n")) {
+    assert.equal((await callOllie(["jobs", "logs", "-g", "g", bus, id])).stdout, "loaded 3\n");
+  }
+});
+
+testOnEachBus("a cancelled job stops its batch, and costs the others no attempt", async (address, directory) => {
+  await publishRows(address, 3);
+  const script = `if mkdir ${directory}/once 2>/dev/null; then echo started; exec sleep 600; fi`;
+  await using worker = await startWork(address, ["--batch", "3", "--retries", "0"], script);
+  assert.equal(await worker.stdout.next(), "started");
+  await using bus = await openBus(address);
+  await bus.jobs.cancel("g", [(await bus.jobs.jobs("g"))[1].id]);
+  await until("two jobs that are done", async () => (await bus.jobs.list())[0].done === 2);
+  const jobs = await bus.jobs.jobs("g", ["done", "cancelled"]);
+  assert.deepEqual(jobs.map(({ state, failures }) => `${state} ${failures}`), ["done 0", "cancelled 0", "done 0"]);
+});
+
+Deno.test("the jobs of a batch run after its worker is killed", async () => {
+  using directory = temporaryDirectory();
+  const bus = `sqlite:${directory.path}/bus.db`;
+  await publishRows(bus, 3);
+  await using worker = await startWork(bus, ["--batch", "3"], "echo started; exec sleep 600");
+  assert.equal(await worker.stdout.next(), "started");
+  worker.signal("SIGKILL");
+  const { code, stdout } = await drainInBatches(bus, ["--batch", "3"], "cat");
+  assert.deepEqual([code, stdout.trim().split("\n").map((line) => JSON.parse(line).payload).sort()], [0, [0, 1, 2]]);
+});
+
+Deno.test("ollie work refuses the options that do not go with batches", async () => {
+  for (
+    const [options, reason] of [
+      ["--batch 5 --reply", "--batch and --reply do not go together"],
+      ["--batch-wait 1s", "--batch-wait needs --batch N"],
+      ["--batch 5001 -j 2", "a worker holds 10000 at most"],
+    ]
+  ) {
+    const { code, stderr } = await callOllie(["work", "-g", "g", ...options.split(" "), "./bus", "--", "true"]);
+    assert(code === 2 && stderr.includes(reason), stderr);
+  }
+});
