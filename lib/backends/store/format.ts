@@ -11,6 +11,8 @@ import { system } from "../../platform/runtime/system.ts";
 import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { isLocked, isReadOnly, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { DatabaseInUseError, UnusableDatabaseError } from "../../platform/sqlite/unusable_database.ts";
+import { STEP as JOBS } from "./step_jobs.ts";
+import { STEP as KEYS } from "./step_keys.ts";
 
 /** The statements that turn the previous format into another. They use no constant, which a later format may change. */
 interface Step {
@@ -37,6 +39,12 @@ const STEPS: readonly Step[] = [
     replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
     CAST(payload AS TEXT) AS payload, payload AS payload_blob, key AS sort_key
     FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
+  },
+  {
+    format: 9,
+    shared: `${JOBS.shared}; ${KEYS.shared}`,
+    database: `${JOBS.database}; ${KEYS.database}`,
+    directory: `${JOBS.directory}; ${KEYS.directory}`,
   },
 ];
 

@@ -1,0 +1,2 @@
+/** The part of the step to format 9 that concerns keys. */
+export const STEP = { shared: "", database: "", directory: "" };
