@@ -1,6 +1,8 @@
 /** `ollie work --batch` on NATS. */
+import { checkNightlyImport } from "../../../cli/commands/nightly_import.ts";
 import { checkBadRow } from "../../../cli/commands/work_batches.ts";
 import { startListening } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
 Deno.test("on NATS, a bad row of a batch dies alone", async () => {
@@ -13,4 +15,10 @@ Deno.test("through a hub on NATS, a bad row of a batch dies alone", async () => 
   const { running, address } = await startListening("hub", ["-l", "0", server.url()]);
   await using _hub = running;
   await checkBadRow(address.replace("http", "ws"));
+});
+
+Deno.test("on NATS, a nightly import loads each good row once, through kills and a second scan", async () => {
+  using directory = temporaryDirectory();
+  await using server = await NatsServer.start({ jetStream: true });
+  await checkNightlyImport(server.url(), directory.path, "2m");
 });

@@ -1,6 +1,7 @@
 /** `ollie work --batch`: one command for many jobs. */
 import assert from "node:assert/strict";
 import { openBus } from "../../../../mod.ts";
+import { checkNightlyImport } from "../../../cli/commands/nightly_import.ts";
 import { checkBadRow, drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
 import { startWork } from "../../../cli/commands/working.ts";
 import { until } from "../../../support/deadline.ts";
@@ -55,16 +56,10 @@ testOnEachBus("a cancelled job stops its batch, and costs the others no attempt"
   assert.deepEqual(jobs.map(({ state, failures }) => `${state} ${failures}`), ["done 0", "cancelled 0", "done 0"]);
 });
 
-Deno.test("the jobs of a batch run after its worker is killed", async () => {
-  using directory = temporaryDirectory();
-  const bus = `sqlite:${directory.path}/bus.db`;
-  await publishRows(bus, 3);
-  await using worker = await startWork(bus, ["--batch", "3"], "echo started; exec sleep 600");
-  assert.equal(await worker.stdout.next(), "started");
-  worker.signal("SIGKILL");
-  const { code, stdout } = await drainInBatches(bus, ["--batch", "3"], "cat");
-  assert.deepEqual([code, stdout.trim().split("\n").map((line) => JSON.parse(line).payload).sort()], [0, [0, 1, 2]]);
-});
+testOnEachBus(
+  "a nightly import loads each good row once, through kills and a second scan",
+  (bus, directory) => checkNightlyImport(bus, directory, "30d"),
+);
 
 Deno.test("ollie work refuses the options that do not go with batches", async () => {
   for (
