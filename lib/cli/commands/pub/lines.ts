@@ -4,12 +4,12 @@
  * @module
  */
 import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
-import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
+import { MAX_BATCH_SIZE, publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { decodeEventLines, EventLineError, isBlankLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { TopicError } from "../../../core/event/topic.ts";
-import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
 import { InputTooLongError, readInputLineBatches } from "../../input.ts";
 import { logLine } from "../../output/failure.ts";
@@ -24,7 +24,7 @@ const LINE_ERRORS = [EventLineError, TopicError, BusError, InputTooLongError];
 
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
-  readonly values: { readonly lines: boolean; readonly verbose: boolean };
+  readonly values: { readonly lines: boolean; readonly verbose: boolean; readonly "keep-going": boolean };
   readonly topic: string;
   readonly headers: EventHeaders | undefined;
   readonly maxPayloadBytes: number;
@@ -35,7 +35,7 @@ interface LineOptions {
  * Publishes each line as it comes. Lines from one read share an fsync.
  *
  * @throws {CommandError} If a line is not an event, or cannot be published. The message says which one, and what was
- * published.
+ * published. With `--keep-going`, it logs each bad line instead, and throws at the end.
  */
 export async function publishLines(
   options: LineOptions,
@@ -47,6 +47,7 @@ export async function publishLines(
   const { values } = options;
   let lastReadLine = 0;
   let publishedCount = 0;
+  let badCount = 0;
   /** The numbers of the lines without an acknowledgement, the first one last. */
   let pendingLines: number[] = [];
   const getNextLine = () => pendingLines.at(-1) ?? lastReadLine + 1;
@@ -57,24 +58,77 @@ export async function publishLines(
       const numbered = lines.map((line) => ({ line, number: ++lastReadLine }))
         .filter(({ line }) => values.lines || !isBlankLine(line));
       pendingLines = numbered.map(({ number }) => number).reverse();
-      const events = numbered.values().map(({ line, number }) => {
-        if (number === 1) refuseUtf16(line);
-        return parse(line);
-      });
-      for await (const published of publishInOrder({ publishBatch }, events)) {
-        pendingLines.pop();
-        publishedCount++;
-        await report(published);
+      if (numbered[0]?.number === 1) refuseUtf16(numbered[0].line);
+      const texts = numbered.map(({ line }) => line);
+      const results = values["keep-going"]
+        ? publishGoodLines({ publishBatch }, texts, parse)
+        : publishInOrder({ publishBatch }, texts.values().map((line) => parse(line)));
+      for await (const result of results) {
+        const number = pendingLines.pop();
+        if (result instanceof Error) {
+          badCount++;
+          logLine("ollie pub", `line ${number}: ${result.message}`, { level: "error" });
+        } else {
+          publishedCount++;
+          await report(result);
+        }
       }
     }
   } catch (error) {
     if (!(error instanceof Error && LINE_ERRORS.some((kind) => error instanceof kind))) throw error;
-    throw new CommandError(`line ${getNextLine()}: ${error.message}; ${describeOtherLines(publishedCount, error)}`, {
-      cause: error,
-    });
+    const others = describeOtherLines(publishedCount, badCount, error);
+    throw new CommandError(`line ${getNextLine()}: ${error.message}; ${others}`, { cause: error });
   }
   // The publisher may still hold the last events.
   await publisher.close();
+  if (badCount > 0) {
+    throw new CommandError(
+      `cannot publish ${badCount} of ${
+        badCount + publishedCount
+      } lines; correct the lines above, and publish only those again`,
+    );
+  }
+}
+
+/**
+ * Publishes lines in order, and yields the result of each, or the error of a bad one.
+ *
+ * @throws {BusError} If the bus fails. No later line is published then.
+ */
+async function* publishGoodLines(
+  publisher: Pick<RawBus, "publishBatch">,
+  lines: readonly Uint8Array[],
+  parse: (line: Uint8Array) => SeriesEvent,
+): AsyncGenerator<Published | Error> {
+  const parsed = lines.map((line) => {
+    try {
+      return parse(line);
+    } catch (error) {
+      return requireBadLine(error);
+    }
+  });
+  for (let next = 0, count = MAX_BATCH_SIZE; next < parsed.length;) {
+    const part = parsed.slice(next, next + count);
+    const results = publishInOrder(publisher, part.flatMap((event) => event instanceof Error ? [] : [event]));
+    count *= 2;
+    for (const event of part) {
+      const result = event instanceof Error ? event : await results.next().then(({ value }) => value, requireBadLine);
+      next++;
+      yield result;
+      if (result instanceof Error && result !== event) {
+        // The bus skips the rest of a batch after a refusal. Start small, or many refusals would each cost a batch.
+        count = 1;
+        break;
+      }
+    }
+  }
+}
+
+/** Returns an error that is the fault of its line, and throws any other. */
+function requireBadLine(error: unknown): Error {
+  if (error instanceof EventLineError || error instanceof TopicError) return error;
+  if (error instanceof RefusedEventError || (error instanceof BusError && error.code === "invalid")) return error;
+  throw error;
 }
 
 /** Refuses the byte order mark of UTF-16, whose newlines have two bytes: each further line would be garbled. */
@@ -105,8 +159,8 @@ function reportLinesAtSignal(getPendingLines: () => readonly [first: number, las
 }
 
 /** Says which lines were published besides the one that has failed. */
-function describeOtherLines(publishedCount: number, error: Error): string {
-  const before = "the lines before it were published";
+function describeOtherLines(publishedCount: number, badCount: number, error: Error): string {
+  const before = `the ${badCount > 0 ? "other " : ""}lines before it were published`;
   if (toErrorCode(error) !== "unknown-outcome") return publishedCount === 0 ? "nothing was published" : before;
   return `${publishedCount === 0 ? "" : `${before}, and `}some of the lines after it may be stored, too`;
 }
