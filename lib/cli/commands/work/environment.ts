@@ -16,7 +16,7 @@ import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts"
 import { type EnvironmentEntry, readEnvironment } from "./system.ts";
 
 /** The variables that a worker sets. If the command of another worker has started it, they describe another job. */
-const SET_BY_WORKER = /^OLLIE_(?:BUS|CA|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=/;
+const SET_BY_WORKER = /^OLLIE_(?:BUS|CA|TOPIC|ID|TIME|ATTEMPT|GROUP|LOCK|DELAY_FILE|HEADER_\w*)=/;
 
 /**
  * Returns the environment variables that the commands of all jobs share.
@@ -61,6 +61,7 @@ export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: Ra
     // A script may have put any characters into the topic, and no variable can hold a NUL.
     OLLIE_TOPIC: sanitizeTopic(job.topic),
     OLLIE_ID: job.id,
+    OLLIE_TIME: job.time,
     OLLIE_ATTEMPT: job.attempt,
     OLLIE_GROUP: job.group,
     ...headersToVariables(job.headers ?? {}),

@@ -10,6 +10,8 @@
  *
  * The first two rows apply to all jobs of a batch. After the others, the worker runs each of its jobs alone.
  *
+ * The wait before the next attempt is the backoff, unless the command names one (`delay_file.ts`).
+ *
  * A service manager or a shutdown may send SIGTERM to the commands together with their worker. So while the worker is
  * stopping, a failure in the last row of the table does not count as an attempt, unless it is a timeout.
  *
@@ -24,12 +26,16 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { toSingleLine } from "../../../platform/encoding/printable.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
+import { toCString } from "../../../platform/runtime/libc.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
+import { MAX_TIMER_MS } from "../../../platform/time/clock.ts";
+import { parseDuration } from "../../../platform/time/duration.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import { toSignalStatus } from "../../signals.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
+import { createDelayPath, takeDelayText } from "./delay_file.ts";
 import { buildBatchEnvironment, buildJobEnvironment } from "./environment.ts";
 import type { Handler } from "./handler.ts";
 import { type CommandResult, runCommand } from "./run_command.ts";
@@ -81,8 +87,9 @@ export class JobHandler {
   async handle(job: RawJob, key: string, jobCount: number): Promise<JobResult> {
     const { command: [program], options } = this.#handlerConfig;
     const log = (outcome: string) => this.#log(job, jobCount, outcome);
+    const delayPath = createDelayPath();
     // The commands of other jobs may have taken all file descriptors. Each has three.
-    const result = await retryWhileOutOfDescriptors(() => this.#run(job, key), () => {
+    const result = await retryWhileOutOfDescriptors(() => this.#run(job, key, delayPath), () => {
       this.#warn(
         "files",
         `cannot run ${program}: too many open files; trying again: raise the limit (ulimit -n), or lower -j`,
@@ -93,6 +100,7 @@ export class JobHandler {
       if (!(error instanceof SystemError)) throw error;
       return new CommandError(`cannot run ${program}: ${errorReason(error)}`, { cause: error });
     });
+    const delayText = takeDelayText(delayPath);
     if (result instanceof CommandError) {
       if (!this.#context.children.hasStarted(program)) throw result;
       return { answer: await this.#releaseUnstarted(result.message) };
@@ -104,24 +112,28 @@ export class JobHandler {
       );
     }
     if (result === undefined || result.endedBy === "abort") return { answer: { type: "release" } };
-    const answer = this.#toOutcome(job, result);
+    const answer = applyDelay(this.#toOutcome(job, result), delayText, log);
     if (answer.type === "retry" && result.endedBy === undefined && await this.#isStopping(result.status)) {
       log(`does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
-      return { answer: { type: "release", reason: answer.reason } };
+      return { answer: { ...answer, type: "release" } };
     }
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
     if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
     log(`failed: ${summary}${jobCount > 1 ? "; its jobs run alone" : isDead ? "; the job is dead" : ""}`);
-    return { answer };
+    if (jobCount === 1 || answer.type !== "retry" || answer.delayMs === undefined) return { answer };
+    // The worker keeps the jobs. If it released them, they would form the same batch and fail again, for ever.
+    const interrupted = AbortSignal.any([job.signal, this.#context.stopped]);
+    await sleep(Math.min(answer.delayMs, MAX_TIMER_MS), interrupted);
+    return { answer: interrupted.aborted ? { ...answer, type: "release" } : answer };
   }
 
   /**
    * Runs the command for a job. Returns `undefined` if it has not started, since the job is aborted or an earlier
    * attempt still runs.
    */
-  async #run(job: RawJob, key: string): Promise<CommandResult | undefined> {
+  async #run(job: RawJob, key: string, delayPath: string): Promise<CommandResult | undefined> {
     const { command, timeoutMs, sendsReplies, batch } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
@@ -129,6 +141,7 @@ export class JobHandler {
     using attempt = await attempts.begin(key, job.attempt > 1, signal);
     if (attempt === undefined || signal.aborted) return undefined;
     const environment = (batch ? buildBatchEnvironment : buildJobEnvironment)(this.#context.environment, job);
+    environment.push(toCString(`OLLIE_DELAY_FILE=${delayPath}`));
     const log = (text: string) => job.log(text);
     const run = { command, input: job.payload, environment, capturesStdout: sendsReplies, log, timeoutMs, signal };
     return await runCommand(run, attempt, children);
@@ -190,4 +203,13 @@ export class JobHandler {
     const subject = jobCount > 1 ? `the batch of ${jobCount} jobs from` : `attempt ${attempt} of`;
     logLine("ollie work", `${this.#handlerConfig.group}: ${subject} ${event} ${outcome}`);
   }
+}
+
+/** Returns an outcome with the delay that its command has named, if another attempt may follow. */
+function applyDelay(outcome: JobOutcome, text: string, log: (outcome: string) => void): JobOutcome {
+  if (text === "" || (outcome.type !== "retry" && outcome.type !== "release")) return outcome;
+  const duration = parseDuration(text);
+  if (duration !== undefined) return { ...outcome, delayMs: duration.milliseconds };
+  log(`has written "${toSingleLine(text)}" to $OLLIE_DELAY_FILE, not a duration such as 30s; the backoff applies`);
+  return outcome;
 }

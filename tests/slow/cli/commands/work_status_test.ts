@@ -13,14 +13,14 @@ async function interrupt(running: Running): Promise<void> {
 Deno.test("the command gets the payload as its input and the other fields as environment variables", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  const { id } = await bus.publish("color", "red\n");
+  const { id, time } = await bus.publish("color", "red\n");
   await bus.publish("size", "1\n");
   await using running = await startWork(
     directory.path,
     ["-e", "color"],
-    'cat; echo "$OLLIE_TOPIC $OLLIE_ID $OLLIE_ATTEMPT $OLLIE_GROUP"; echo warning >&2',
+    'cat; echo "$OLLIE_TOPIC $OLLIE_ID $OLLIE_TIME $OLLIE_ATTEMPT $OLLIE_GROUP"; echo warning >&2',
   );
-  assert.deepEqual(await running.stdout.take(2), ["red", `color ${id} 1 g`]);
+  assert.deepEqual(await running.stdout.take(2), ["red", `color ${id} ${time} 1 g`]);
   assert.equal(await running.stderr.next(), "warning");
   await interrupt(running);
   assert.deepEqual(await bus.groups.jobs("g"), []);
