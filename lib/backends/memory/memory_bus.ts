@@ -262,10 +262,11 @@ export class MemoryBus extends AbstractBus {
 
   /** Adds a worker to a work group. */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
-    if (options.from === "start") {
+    if ((options.from ?? "now") !== "now") {
+      const from = JSON.stringify(options.from);
       throw new BusError(
         "unsupported",
-        `cannot create the group ${group} with from: "start": a mem: bus stores no events; ` +
+        `cannot create the group ${group} with from: ${from}: a mem: bus stores no events; ` +
           "leave that option out, or use a directory or a SQLite bus",
       );
     }

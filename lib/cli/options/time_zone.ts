@@ -21,7 +21,7 @@ const TZIF_FOOTER = /\n(?:<.+?>|[A-Z]+)([-+\d:]+)(<.+?>|[A-Z]+)?([-+\d:]+)?.*\n$
 
 /**
  * Sets `$TZ` to the name of the local zone, for all threads. If the zone has no name, local times are refused from then
- * on. Call it before the process drops its permissions, and not in one that starts programs.
+ * on. Call it before the process drops its permissions, and after it has copied the environment for the programs that it starts.
  */
 export function initTimeZone(): void {
   if (!hasPermission("env", "TZ")) return;

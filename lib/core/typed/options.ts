@@ -78,7 +78,10 @@ export const WORK_RULES: OptionRules<WorkOptions> = {
   closeTimeoutMs: MILLISECONDS,
   onError: FUNCTION,
   reply: BOOLEAN,
-  from: acceptWords("start", "now"),
+  from: acceptAny(acceptWords("start", "now"), {
+    expected: "{ since: time }, where the time is a string",
+    accepts: (value) => hasMembers(value, { since: TEXT }),
+  }),
   order: acceptWords("none", "topic", "id"),
   rate: acceptAny({
     expected: "{ jobs, periodMs }",

@@ -5,8 +5,9 @@
  * @module
  */
 import { parseDuration } from "../../platform/time/duration.ts";
+import { parseTime } from "../../platform/time/parse.ts";
 import { type JobAction, shortenReason } from "./job.ts";
-import { MAX_WORKER_NAME_LENGTH, type Rate, type RawWorkOptions } from "./work.ts";
+import { type GroupStart, MAX_WORKER_NAME_LENGTH, type Rate, type RawWorkOptions } from "./work.ts";
 
 /** Maximum time of a lease, in milliseconds. */
 const MAX_LEASE_MS = 24 * 3_600_000;
@@ -104,12 +105,23 @@ const RATE: Syntax<Rate> = {
   format: ({ jobs, periodMs }) => `${formatInteger(jobs)}/${DURATION.format(periodMs)}`,
 };
 
+/** A time is a value of `from`, and not a field of its own, which an older hub would ignore. */
+const GROUP_START: Syntax<GroupStart> = {
+  expected: "start, now, or a time such as 2026-12-01T08:00Z or 10m",
+  parse(text) {
+    if (text === "start" || text === "now") return text;
+    const since = parseTime(text, "start");
+    return since === undefined ? undefined : { since };
+  },
+  format: (start) => typeof start === "string" ? start : start.since,
+};
+
 /** The name and the syntax of a field for each member of an object. */
 type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
 
 /** The options of a worker. */
 export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | "address">>> = {
-  from: ["from", createEnumSyntax("start", "now")],
+  from: ["from", GROUP_START],
   retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],
   order: ["order", createEnumSyntax("none", "topic", "id")],

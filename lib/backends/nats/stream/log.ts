@@ -36,17 +36,12 @@ import type { Purges } from "./purges.ts";
 import { StreamReplay } from "./replay.ts";
 import { fetchOffset, findResumption } from "./rollback.ts";
 import type { StreamSource } from "./sources.ts";
-import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
+import type { Stream, StreamState } from "./stream.ts";
+import { findSequenceBefore, findSequenceBeforeTime, replayHeaders } from "./time_search.ts";
 
 /** Number of events that a search for the last few reads at first, and its growth from one attempt to the next. */
 const INITIAL_WINDOW_SIZE = 256;
 const WINDOW_GROWTH = 4;
-
-/**
- * A search for a time begins this many events before the sequence that NATS finds for it: a publisher may have dated
- * its events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
- */
-const LOOKBACK_EVENTS = 1000;
 
 /**
  * Assumed maximum time until NATS stores an event, in milliseconds. A cluster may do so after the publish timed out.
@@ -203,7 +198,9 @@ export class NatsLog implements Log<Offset> {
       return { ...await startAfter(last), snapshot: { pages: this.#toLatestPages(batches, purges) } };
     }
     if (from === "start") return { after: { ...createOffset(id, first - 1), purges } };
-    if ("since" in from) return await startAfter(await this.#findSequenceBeforeTime(from.since, last));
+    if ("since" in from) {
+      return await startAfter(await findSequenceBeforeTime(this.#stream, this.#moved, from.since, last, signal));
+    }
     return await startAfter(from.last === 0 ? last : await this.#findSequenceBeforeLast(from.last, from.before));
   }
 
@@ -247,7 +244,7 @@ export class NatsLog implements Log<Offset> {
    * growing window at the end of the stream, without payloads.
    */
   async #findSequenceBeforeLast(count: number, beforeId: string | undefined): Promise<number> {
-    const { filters, matches, before, includeExpired } = this.#query;
+    const { filters, matches, before, includeExpired, signal } = this.#query;
     const state = await this.#readState();
     const end = beforeId === undefined ? undefined : await this.#locateId(beforeId);
     // An event of a replaced stream is older than all stored ones.
@@ -258,7 +255,7 @@ export class NatsLog implements Log<Offset> {
     for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);
       const coversWholeStream = after === state.first - 1;
-      using replay = this.#replayHeaders({ after }, filters);
+      using replay = replayHeaders(this.#stream, { after }, signal, filters);
       // The subjects may match more events than the filters do, but not fewer.
       if (!coversWholeStream && await replay.countPending() < count) continue;
       let found: number[] = [];
@@ -277,61 +274,16 @@ export class NatsLog implements Log<Offset> {
     return before === undefined ? parseEventId(id) : { sequence: before + 1, streamId: this.#stream.id };
   }
 
-  /**
-   * Returns the sequence before the first event that is dated at a time or later; `last` if there is none. If the clock
-   * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode LOOKBACK_EVENTS} events
-   * earlier.
-   */
-  async #findSequenceBeforeTime(since: string, last: number): Promise<number> {
-    const movedStart = await this.#moved?.findStart(since, this.#query.signal) ?? 0;
-    if (movedStart < (this.#moved?.end.last ?? 0)) {
-      return await this.#findSequenceBefore({ after: movedStart }, last, ({ time }) => time >= since);
-    }
-    using replay = this.#replayHeaders({ since });
-    const start = Math.max(movedStart, await replay.findStartSequence());
-    for (let lookback = LOOKBACK_EVENTS;; lookback *= 8) {
-      const after = Math.max(0, start - lookback);
-      const found = await this.#findSequenceBefore({ after }, last, ({ time }) => time >= since);
-      // If even the first event searched matches, earlier ones may match, too: the clock of the server is behind.
-      if (found > after || after === 0) return found;
-    }
-  }
-
   /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
   async #findEnd(last: number): Promise<number> {
     const { before, signal } = this.#query;
     if (before === undefined) return last;
     const latestStoreTime = parseEpochMs(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
     if (latestStoreTime >= Date.now()) return last;
-    const end = await this.#findSequenceBefore(
-      { since: formatEpochMs(Math.max(0, latestStoreTime)) },
-      last,
-      () => true,
-    );
+    const start = { since: formatEpochMs(Math.max(0, latestStoreTime)) };
+    const end = await findSequenceBefore(replayHeaders(this.#stream, start, signal), last);
     const moved = this.#moved;
     return moved === undefined || end >= moved.end.last ? end : Math.min(last, await moved.findEnd(before, signal));
-  }
-
-  /** Returns the sequence before the first event that passes a test; `last` if none up to there does. */
-  async #findSequenceBefore(
-    from: ConsumerStart,
-    last: number,
-    predicate: (event: RawEvent) => boolean,
-  ): Promise<number> {
-    for await (const events of this.#replayHeaders(from).readEvents(last)) {
-      const first = events.find(predicate);
-      if (first !== undefined) return parseSequence(first) - 1;
-    }
-    return last;
-  }
-
-  /**
-   * Replays only the headers of events. A search by time reads all subjects, since NATS takes long to count the events
-   * of some.
-   */
-  #replayHeaders(from: ConsumerStart, filters: readonly string[] = [">"]): StreamReplay {
-    const { signal } = this.#query;
-    return new StreamReplay(this.#stream, this.#stream.toFilterSubjects(filters), from, { headersOnly: true, signal });
   }
 
   #readState(delivered?: Offset): Promise<StreamState> {

@@ -14,11 +14,13 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import type { MovedLog } from "../move/moved_log.ts";
 import { CHEAP } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { listConsumerNames } from "../stream/consumers.ts";
 import { FORMAT_DESCRIPTION } from "../stream/format.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
+import { findSequenceBeforeTime } from "../stream/time_search.ts";
 import { coversSubject, filterToSubjects, subjectsOverlap } from "../subject.ts";
 import type { JobRecords } from "./job_records.ts";
 
@@ -56,6 +58,26 @@ const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
  */
 const FILTER_STARTS = "ollie-filter-starts";
 
+/**
+ * The field of a consumer's metadata with the {@linkcode DatedStart} of a group, as JSON. The stream is in the order of
+ * arrival, so older events may follow the group's first one.
+ */
+const DATED_START = "ollie-dated-start";
+
+/** The start of a group at a time: of the events up to the sequence `last`, only those dated from `since` on are jobs. */
+interface DatedStart {
+  readonly since: string;
+  readonly last: number;
+}
+
+/** The options of a worker that joins a group. */
+interface JoinOptions extends Pick<RawWorkOptions, "from" | "graceMs"> {
+  /** The log of the bus that has moved here. */
+  readonly moved?: MovedLog | undefined;
+  /** Aborts the search for a time. */
+  readonly signal: AbortSignal;
+}
+
 /** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
 type ConsumerLock = Pick<JobRecords, "withLock">;
 
@@ -80,6 +102,7 @@ export class GroupConsumer {
   readonly #streamId: string;
   /** The filters, each with the number of the last event that it does not apply to. */
   readonly #starts: readonly { readonly filter: string; readonly after: number; matches(topic: string): boolean }[];
+  readonly #datedStart: DatedStart | null;
   readonly #subjects: readonly string[];
   readonly #reloads = new SingleFlight();
 
@@ -93,6 +116,7 @@ export class GroupConsumer {
     const stored: [string, number][] | null = JSON.parse(info.config.metadata?.[FILTER_STARTS] ?? "null");
     this.#starts = (stored ?? filters.map((filter) => [filter, 0] as const))
       .map(([filter, after]) => ({ filter, after, matches: compileFilter(filter) }));
+    this.#datedStart = JSON.parse(info.config.metadata?.[DATED_START] ?? "null");
     this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
     this.#subjects = listConsumerSubjects(info);
   }
@@ -141,10 +165,12 @@ export class GroupConsumer {
     lock: ConsumerLock,
     group: string,
     filters: readonly string[] | undefined,
-    { from = "start", graceMs = 0 }: Pick<RawWorkOptions, "from" | "graceMs">,
+    options: JoinOptions,
     onNotice?: (notice: string) => void,
   ): Promise<GroupConsumer> {
-    const info = await fetchConsumerInfo(stream, group) ?? await createConsumer(stream, group, filters ?? [">"], from);
+    const { graceMs = 0 } = options;
+    const info = await fetchConsumerInfo(stream, group) ??
+      await createConsumer(stream, group, filters ?? [">"], await locateStart(stream, group, options));
     const consumer = GroupConsumer.from(stream, info);
     if (consumer === undefined) {
       throw new BusError(
@@ -171,8 +197,10 @@ export class GroupConsumer {
     return !needed.every((narrow) => this.#subjects.some((wide) => coversSubject(wide, narrow)));
   }
 
-  /** Whether an event matches a filter that the group had when the event was published. */
-  isJob(topic: string, sequence: number): boolean {
+  /** Whether an event matches a filter that the group had when the event was published, and is not before its start. */
+  isJob({ topic, time }: { readonly topic: string; readonly time: string }, sequence: number): boolean {
+    const start = this.#datedStart;
+    if (start !== null && sequence <= start.last && time < start.since) return false;
     return this.#starts.some(({ after, matches }) => sequence > after && matches(topic));
   }
 
@@ -230,7 +258,11 @@ export class GroupConsumer {
         starts.set(heir, Math.min(after, starts.get(heir) ?? after));
       }
     }
-    return { [FILTERS_CHANGED_AT]: `${last}`, [FILTER_STARTS]: JSON.stringify([...starts]) };
+    return {
+      [FILTERS_CHANGED_AT]: `${last}`,
+      [FILTER_STARTS]: JSON.stringify([...starts]),
+      ...formatDatedStart(this.#datedStart),
+    };
   }
 
   /** Stops the deliveries until an operator resumes them. */
@@ -433,11 +465,41 @@ function toFilterConfig(stream: Stream, filters: readonly string[]) {
   };
 }
 
+function formatDatedStart(start: DatedStart | null): Record<string, string> {
+  return start === null ? {} : { [DATED_START]: JSON.stringify(start) };
+}
+
+/** Where a new consumer begins. */
+type GroupOrigin = "start" | "now" | { readonly after: number; readonly dated?: DatedStart };
+
+/**
+ * Finds where a new group begins.
+ *
+ * @throws {BusError} If that is a time, and the server cannot store it.
+ */
+async function locateStart(stream: Stream, group: string, options: JoinOptions): Promise<GroupOrigin> {
+  const { from = "start", moved, signal } = options;
+  if (typeof from === "string") return from;
+  if (!stream.hasMinorVersion(10)) {
+    throw new BusError(
+      "unsupported",
+      `cannot start the group ${group} at a time: this server of NATS has no metadata for consumers; ` +
+        "use NATS 2.10 or later",
+    );
+  }
+  const { since } = from;
+  const { last } = await stream.fetchState();
+  const after = await findSequenceBeforeTime(stream, stream.moveMark && moved, since, last, signal);
+  // A search that was cut short has not found the start.
+  signal.throwIfAborted();
+  return { after, dated: { since, last } };
+}
+
 async function createConsumer(
   stream: Stream,
   group: string,
   filters: readonly string[],
-  from: "start" | "now" | { readonly after: number },
+  from: GroupOrigin,
 ): Promise<ConsumerInfo> {
   const add = () =>
     stream.manager.consumers.add(stream.name, {
@@ -445,7 +507,11 @@ async function createConsumer(
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,
       ...typeof from === "object"
-        ? { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: from.after + 1 }
+        ? {
+          deliver_policy: DeliverPolicy.StartSequence,
+          opt_start_seq: from.after + 1,
+          ...from.dated && { metadata: formatDatedStart(from.dated) },
+        }
         : { deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All },
       // Jobs that wait for their next attempt count, too, and must not stop the others.
       max_ack_pending: -1,

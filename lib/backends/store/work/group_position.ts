@@ -24,30 +24,38 @@ import { findGroup, listGroups } from "./job_tables.ts";
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_OFFSETS = 100;
 
-/** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the offsets. */
+/**
+ * A position, as one table sees it. Its text is the group's start and the offsets. The start says which of the events
+ * that were stored at the group's creation belong to it: all (`-`), none (`CREATED`), or those dated from a time on
+ * (`CREATED/SINCE`). Both times are as `toKeyPrefix` returns them.
+ */
 export class GroupPosition {
   /** The offset in this table. */
   readonly offset: Offset;
   readonly #table: EventTable;
-  readonly #since: string;
+  readonly #start: string;
+  readonly #created: string;
   readonly #otherOffsets: readonly string[];
   readonly #group: Partial<GroupCursor>;
 
   /**
    * Returns the text of a new group's position.
    *
-   * @param since the date before which the events do not belong to the group, as `toKeyPrefix` returns it
+   * @param start the group's start, other than `-`
+   * @param since the `SINCE` of that start, if it has one
    */
-  static formatInitial(table: EventTable, since: string | undefined): string {
+  static formatInitial(table: EventTable, start: string, since: string | undefined): string {
     const head = table.head();
-    return since === undefined || head.seq === 0
-      ? "-"
-      : new GroupPosition(table, { position: since }).formatWithOffset(head);
+    if (head.seq === 0) return "-";
+    const position = new GroupPosition(table, { position: start });
+    const first = since === undefined ? undefined : table.findFirstSeqAfter(since);
+    return position.formatWithOffset(first === undefined ? head : { ...position.offset, seq: first - 1 });
   }
 
   /** @param isExact whether the position is stored in the database of the table */
   constructor(table: EventTable, group: Pick<GroupCursor, "position"> & Partial<GroupCursor>, isExact = false) {
-    const [since, ...offsets] = group.position.split(" ");
+    const [start, ...offsets] = group.position.split(" ");
+    const [created, since = created] = start.split("/");
     const ownOffset = offsets.find((text) => {
       if (isExact) return true;
       const offset = parsePosition(text, table.ids);
@@ -56,17 +64,18 @@ export class GroupPosition {
     });
     this.#table = table;
     this.#group = group;
-    this.#since = since;
+    this.#start = start;
+    this.#created = created;
     this.#otherOffsets = offsets.filter((offset) => offset !== ownOffset);
-    this.offset = ownOffset === undefined ? this.#createInitialOffset() : parsePosition(ownOffset, table.ids);
+    this.offset = ownOffset === undefined ? this.#createInitialOffset(since) : parsePosition(ownOffset, table.ids);
   }
 
-  #createInitialOffset(): Offset {
+  #createInitialOffset(since: string): Offset {
     const { epoch, seq: upTo } = this.#table.head();
     return {
       epoch,
       seq: 0,
-      selection: { upTo, floor: this.#since === "-" ? undefined : { time: this.#since, seq: 0 } },
+      selection: { upTo, floor: since === "-" ? undefined : { time: since, seq: 0 } },
     };
   }
 
@@ -77,7 +86,7 @@ export class GroupPosition {
   }
 
   /**
-   * Whether an event predates its filter, or a group that began with `from: "now"`. A later copy has an old date, too.
+   * Whether an event predates its filter, or the start of its group. A later copy has an old date, too.
    */
   excludes(id: string, seq: number): boolean {
     const { floor, upTo = 0 } = this.offset.selection ?? {};
@@ -85,7 +94,7 @@ export class GroupPosition {
     if (this.#otherOffsets.length > 0 && this.#predatesFilters(id)) return true;
     if (floor === undefined || this.#table.ids.toKey(id) >= floor.time) return false;
     const { written = 0 } = this.#table.readTimes(id);
-    return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#since;
+    return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#created;
   }
 
   /** Whether the group had passed an event before it got any filter that matches the event. */
@@ -103,7 +112,7 @@ export class GroupPosition {
 
   /** Returns the text of the position with another offset in this table. */
   formatWithOffset(offset: Offset): string {
-    return [this.#since, formatPosition(offset), ...this.#otherOffsets.slice(0, MAX_OFFSETS - 1)].join(" ");
+    return [this.#start, formatPosition(offset), ...this.#otherOffsets.slice(0, MAX_OFFSETS - 1)].join(" ");
   }
 }
 

@@ -12,6 +12,7 @@ import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
 import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
+import { parseStartTime } from "../../options/time.ts";
 
 /** Highest exit status of a command. */
 const MAX_EXIT_STATUS = 255;
@@ -25,6 +26,7 @@ export const HANDLER_OPTIONS = {
   },
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
   new: { short: "n", help: "skip the stored events, if the group is new" },
+  since: { value: "TIME", help: "skip the stored events before TIME, such as 2h (ago) or 08:00, if the group is new" },
   reply: { help: "answer requests with the output of the command" },
   batch: { value: "N", help: "run one command for up to N jobs, each a line of JSON as from ollie sub --json" },
   "batch-wait": { value: "DURATION", help: "start a batch that is not full after DURATION (default: 1s)" },
@@ -113,7 +115,6 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     limit,
     "limit-per-id": values["limit-per-id"],
     history,
-    from: values.new ? "now" : undefined,
     coalesce: readSwitch(values, "coalesce"),
     announce: readSwitch(values, "announce"),
     sync: values["no-sync"] ? "no" : undefined,
@@ -127,11 +128,22 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),
     sendsReplies: reply,
-    options: parseWorkOptions({
-      get: (name) => fields[name],
-      refuse: (name, problem) => new UsageError(`--${name} ${problem}`),
-    }),
+    options: {
+      ...parseWorkOptions({
+        get: (name) => fields[name],
+        refuse: (name, problem) => new UsageError(`--${name} ${problem}`),
+      }),
+      ...parseStart(values),
+    },
   };
+}
+
+function parseStart({ new: isNew, since }: OptionValues<typeof HANDLER_OPTIONS>): Pick<RawWorkOptions, "from"> {
+  if (since === undefined) return isNew ? { from: "now" } : {};
+  if (isNew) throw new UsageError("--new and --since do not go together: a group has one start");
+  // Only check the time. Once resolved, `2h` would differ at each read of a handler file, which restarts its worker.
+  parseStartTime(since, "--since");
+  return { from: { since } };
 }
 
 function parseBatchLimits(values: OptionValues<typeof HANDLER_OPTIONS>): BatchLimits | undefined {

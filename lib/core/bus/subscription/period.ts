@@ -6,6 +6,7 @@
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
+import type { RawWorkOptions } from "../../work/work.ts";
 import type { RawSubscribeOptions } from "../bus.ts";
 import type { StartPosition } from "../position/position.ts";
 
@@ -107,15 +108,27 @@ export function normalizePeriod(options: RawSubscribeOptions): RawSubscribeOptio
   const conflict = findPeriodConflict(options);
   if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
   const { from, until } = options;
-  const since = typeof from === "object" && "since" in from ? resolveBound(from.since, "start") : undefined;
+  const since = typeof from === "object" && "since" in from
+    ? resolveBound("subscribe", from.since, "start")
+    : undefined;
   const normalized = since === undefined ? options : { ...options, from: { since } };
   if (typeof until !== "object") return normalized;
-  return { ...normalized, until: { before: resolveBound(until.before, "end", since) } };
+  return { ...normalized, until: { before: resolveBound("subscribe", until.before, "end", since) } };
 }
 
-function resolveBound(text: string, role: TimeRole, start?: string): string {
+/**
+ * Converts the time at which a new work group starts to the form of `formatTime`.
+ *
+ * @throws {BusError} If the time is invalid.
+ */
+export function normalizeGroupStart(group: string, options: RawWorkOptions): RawWorkOptions {
+  if (typeof options.from !== "object") return options;
+  return { ...options, from: { since: resolveBound(`work on the group ${group}`, options.from.since, "start") } };
+}
+
+function resolveBound(action: string, text: string, role: TimeRole, start?: string): string {
   const time = resolveTime(text, role, start);
   if (typeof time === "string") return time;
   const problem = time === undefined ? "; write one such as 2026-12-01T08:00Z or 10m" : `: ${time.reason}`;
-  throw new BusError("invalid", `cannot subscribe: ${JSON.stringify(text)} is not a time${problem}`);
+  throw new BusError("invalid", `cannot ${action}: ${JSON.stringify(text)} is not a time${problem}`);
 }

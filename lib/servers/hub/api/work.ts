@@ -44,6 +44,7 @@ import {
   describeOptional,
   type Fields,
   TIME,
+  TIME_PARAMETER,
   WORD,
 } from "./schemas.ts";
 import * as v from "./valibot.ts";
@@ -162,8 +163,10 @@ const TAKE_QUERY = v.strictObject({
     ["image.>"],
   ),
   from: describeOptional(
-    createEnumParameter(["start", "now"]),
-    "Where a new group begins. By default `start`, if the bus keeps events.",
+    v.pipe(TIME_PARAMETER, createParsedParameter(OPTION_FIELDS.from[1])),
+    "Where a new group begins: `start`, `now`, or a time. By default `start`, if the bus keeps events.",
+    "start",
+    "2026-12-01T08:00Z",
   ),
   retries: describeOptional(WHOLE_NUMBER, "Number of attempts after the first, until the job is dead. By default 5."),
   backoff: describeWorkOption(
