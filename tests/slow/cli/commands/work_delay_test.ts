@@ -23,7 +23,7 @@ for (const [text, status, failures] of [["5h", 1, 1], ["4h 60m", 75, 0], ["18000
     await using running = await startWork(directory.path, ["--backoff", "100h"], script);
     assert.equal((await jobThatIs("retrying", bus)).failures, failures);
     assert.deepEqual(await listHoursToWait(bus), [5]);
-    const path = await running.stdout.next();
+    const path = await running.stdout.next() ?? assert.fail();
     assert.throws(() => Deno.statSync(path), Deno.errors.NotFound);
   });
 }
@@ -37,7 +37,7 @@ Deno.test("the backoff applies after a delay that is not a duration", async () =
     ["--backoff", "100h"],
     'echo soon > "$OLLIE_DELAY_FILE"; exit 1',
   );
-  assert.match(await running.stderr.next(), /has written "soon" to \$OLLIE_DELAY_FILE, not a duration/);
+  assert.match(await running.stderr.next() ?? "", /has written "soon" to \$OLLIE_DELAY_FILE, not a duration/);
   await jobThatIs("retrying", bus);
   assert.ok((await listHoursToWait(bus))[0] >= 50);
 });
@@ -76,7 +76,7 @@ Deno.test("a worker that stops during the delay of a failed batch leaves that de
   await using bus = new DirectoryBus(directory.path);
   const options = ["--batch", "2", "--batch-wait", "1h"];
   await using running = await startWork(directory.path, options, 'echo 5h > "$OLLIE_DELAY_FILE"; exit 1');
-  assert.match(await running.stderr.next(), /its jobs run alone$/);
+  assert.match(await running.stderr.next() ?? "", /its jobs run alone$/);
   running.signal("SIGTERM");
   await running.status;
   assert.deepEqual(await listHoursToWait(bus), [5, 5]);

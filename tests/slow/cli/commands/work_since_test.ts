@@ -50,10 +50,10 @@ Deno.test("a handler file with a relative --since keeps its worker when the file
   addHandler("a", "--since 1h");
   await using running = new Running([...OLLIE, "work", "--handlers", handlers, bus]);
   assert.equal(await running.stdout.next(), "recent");
-  assert.match(await running.stderr.next(), /works on the group a$/);
+  assert.match(await running.stderr.next() ?? "", /works on the group a$/);
   for (const group of ["b", "c"]) {
     addHandler(group, "--new");
-    assert.match(await running.stderr.next(), new RegExp(`works on the group ${group}$`));
+    assert.match(await running.stderr.next() ?? "", new RegExp(`works on the group ${group}$`));
   }
 });
 
