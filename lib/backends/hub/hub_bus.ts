@@ -28,7 +28,6 @@ import { type HubBusOptions, toTransport, type Transport } from "./transport.ts"
 /** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
   ...FILE_CAPABILITIES,
-  longDeduplication: false,
   sync: false,
   publishedBy: false,
 };

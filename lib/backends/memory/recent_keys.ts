@@ -5,7 +5,7 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
+import { DEFAULT_KEY_FOR_MS } from "../../core/bus/publish/options.ts";
 import { type Clock, parseEpochMs, toEpochMs } from "../../platform/time/clock.ts";
 
 /** Approximate bytes of a key beside its text and its topic. */
@@ -31,7 +31,7 @@ export class RecentKeys {
     // A topic has no space.
     const name = `${topic} ${key}`;
     const first = this.#newer.get(name) ?? this.#older.get(name);
-    const windowStart = toEpochMs(this.#clock()) - 1000 * DEDUPLICATION_WINDOW_SECONDS.minutes;
+    const windowStart = toEpochMs(this.#clock()) - DEFAULT_KEY_FOR_MS;
     if (first !== undefined && parseEpochMs(first.time) >= windowStart) return { ...first, duplicate: true };
 
     if (this.#newerBytes > this.#maxBytes / 2) {

@@ -15,7 +15,12 @@ import type {
 } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
-import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import {
+  checkCapabilities,
+  encodeKey,
+  encodeProducer,
+  normalizePublishOptions,
+} from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { correctCharset } from "../../core/event/charset.ts";
 import { validatePayload } from "../../core/event/payload.ts";
@@ -34,7 +39,6 @@ import { NinepSubscription } from "./subscription.ts";
 /** The features that the protocol carries. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
   ...FILE_CAPABILITIES,
-  longDeduplication: false,
   sync: false,
   work: false,
 };
@@ -132,10 +136,10 @@ export class NinepBus extends AbstractBus {
     const headers = correctCharset(payload, declared);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
-    const { key } = options;
+    const { key, key_for } = encodeKey(options);
     // Any id marks a line as a copy.
     const id = options.copy ? time : undefined;
-    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, key, due, cron, tz, ttl });
+    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, key, key_for, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (

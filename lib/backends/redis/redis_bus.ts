@@ -41,7 +41,7 @@ const STREAM_CAPABILITIES: Capabilities = {
   headers: true,
   publishedBy: true,
   deduplication: true,
-  longDeduplication: true,
+  lastingKeys: true,
   producers: true,
 };
 

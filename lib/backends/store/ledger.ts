@@ -4,19 +4,14 @@
  * rules:
  *
  * - A retry of a producer gets the first result, and changes nothing.
- * - A key belongs to its topic. On an event, the first one wins for its window.
+ * - A key belongs to its topic. On an event, the first one wins until the key expires, even if the event is pruned.
  * - On a schedule, the last one wins. The key is free once the schedule has ended or was cancelled.
  *
  * @module
  */
 import type { BatchEvent, Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
-import {
-  checkPublish,
-  checkRetryAge,
-  DEDUPLICATION_WINDOW_SECONDS,
-  resolveOverdue,
-} from "../../core/bus/publish/options.ts";
+import { checkPublish, checkRetryAge, DEFAULT_KEY_FOR_MS, resolveOverdue } from "../../core/bus/publish/options.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -34,14 +29,13 @@ export const SCHEDULE_KEY = "iif(json_valid(metadata), CAST(json_extract(metadat
 /**
  * The tables. Times that are numbers are milliseconds since 1970.
  *
- * - `keys.id` is the first event with the key. A `long` key lasts for days, but not longer than that event.
+ * - `keys.id` is the first event with the key. That event may have been removed.
  * - A schedule that replaces another one has a new `version`.
  */
 export const LEDGER_SCHEMA: readonly string[] = [
-  `CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, long INTEGER NOT NULL, added INTEGER NOT NULL,
+  `CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, added INTEGER NOT NULL, expires INTEGER NOT NULL,
     PRIMARY KEY (topic, name)) STRICT, WITHOUT ROWID`,
-  "CREATE INDEX keys_by_age ON keys (long, added)",
-  "CREATE INDEX keys_by_event ON keys (id) WHERE long",
+  "CREATE INDEX keys_by_expiry ON keys (expires)",
   PRODUCER_SCHEMA,
   `CREATE TABLE schedules (version INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, due TEXT NOT NULL,
     topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
@@ -50,8 +44,11 @@ export const LEDGER_SCHEMA: readonly string[] = [
   `CREATE INDEX by_author ON schedules (${SCHEDULE_AUTHOR}) WHERE ${SCHEDULE_AUTHOR} NOT NULL`,
 ];
 
-/** The window of a key in milliseconds, by the column `long`. */
-const WINDOWS_MS = [1000 * DEDUPLICATION_WINDOW_SECONDS.minutes, 1000 * DEDUPLICATION_WINDOW_SECONDS.days];
+/** Finds a live key. A key that is dated further ahead than it lasts comes from a wrong clock. */
+const SELECT_KEY = `SELECT id FROM keys WHERE topic = ? AND name = ?
+  AND ? BETWEEN added - max(expires - added, ${MAX_SKEW_MS}) AND expires`;
+
+const DELETE_KEY = "DELETE FROM keys WHERE topic = ? AND name = ?";
 
 /** The times of a schedule. A recurring one has last occurred at `last`, and is `due` at its first time after `since`. */
 export interface ScheduleTimes {
@@ -91,11 +88,11 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const { topic } = raw;
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
-  const { headers, via, time, sync, deduplicationWindow, due } = options;
+  const { headers, via, time, sync, keyForMs, due } = options;
   const key = options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
   const copy = key === undefined && (options.copy === true || via !== undefined);
-  const event = { topic, payload, headers, via, time, copy, sync, producer, key, deduplicationWindow };
+  const event = { topic, payload, headers, via, time, copy, sync, producer, key, keyForMs };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {
@@ -158,15 +155,14 @@ export class Ledger {
     if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
     if (key === undefined || replaces !== undefined) return append();
 
-    const select = "SELECT id FROM keys WHERE topic = ? AND name = ? AND ? - added BETWEEN ? AND iif(NOT long, ?, ?)";
     const now = toEpochMs(this.#clock());
-    const first = this.#sql.get<{ id: string }>(select, topic, key, now, -MAX_SKEW_MS, ...WINDOWS_MS);
+    const first = this.#sql.get<{ id: string }>(SELECT_KEY, topic, key, now);
     if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
     const published = append();
-    const long = Number(event.deduplicationWindow === "days");
-    this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", topic, key, published.id, long, now);
+    const expires = now + Math.ceil(event.keyForMs ?? DEFAULT_KEY_FOR_MS);
+    this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", topic, key, published.id, now, expires);
     // So the table stays small without any other upkeep.
-    removeExpiredKeys(this.#sql, long, now, 2);
+    removeExpiredKeys(this.#sql, now, 2);
     return published;
   }
 
@@ -195,21 +191,40 @@ export function cancelSchedule(sql: Sqlite, id: string): boolean {
   return sql.run("DELETE FROM schedules WHERE id = ?", id) > 0;
 }
 
-/** Removes the long keys of events that have been removed. So the limits of a bus bound its keys, too. */
-export function releaseKeys(sql: Sqlite, ids: readonly string[]): void {
-  if (sql.get("SELECT 1 FROM keys WHERE long = 1") === undefined) return;
-  sql.run("DELETE FROM keys WHERE long AND id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
-}
-
-/** Removes some expired keys of each window, as after a burst. Returns whether there were any. */
+/** Removes some expired keys, as after a burst. Returns whether there were any. */
 export function sweepKeys(sql: Sqlite, limit: number): boolean {
-  return removeExpiredKeys(sql, 0, Date.now(), limit) + removeExpiredKeys(sql, 1, Date.now(), limit) > 0;
+  return removeExpiredKeys(sql, Date.now(), limit) > 0;
 }
 
-/** Removes expired keys, and those that a wrong clock has dated in the future. Returns their number. */
-function removeExpiredKeys(sql: Sqlite, long: number, now: number, limit: number): number {
-  const expired = `SELECT topic, name FROM keys WHERE long = ?1 AND added < ?2
-    UNION ALL SELECT topic, name FROM keys WHERE long = ?1 AND added > ?3 LIMIT ?4 + 0`;
-  const keys = sql.allArrays<[string, string]>(expired, long, now - WINDOWS_MS[long], now + MAX_SKEW_MS, limit);
-  return keys.reduce((count, key) => count + sql.run("DELETE FROM keys WHERE topic = ? AND name = ?", ...key), 0);
+/** Removes the keys that have expired first. Returns their number. */
+function removeExpiredKeys(sql: Sqlite, now: number, limit: number): number {
+  const keys = sql.allArrays<[string, string]>(
+    "SELECT topic, name FROM keys WHERE expires < ? LIMIT ? + 0",
+    now,
+    limit,
+  );
+  return keys.reduce((count, key) => count + sql.run(DELETE_KEY, ...key), 0);
+}
+
+/**
+ * Removes the keys of erased events, also of those that were pruned earlier. Yields the changes, each of which needs its
+ * own transaction.
+ *
+ * @param pageSize number of keys that one change reads
+ */
+export function* eraseKeys(
+  sql: Sqlite,
+  isErased: (topic: string) => boolean,
+  isStored: (id: string) => boolean,
+  pageSize: number,
+): Generator<() => void> {
+  const select = `SELECT topic, name, id FROM keys WHERE (topic, name) > (?, ?) ORDER BY topic, name LIMIT ${pageSize}`;
+  for (let after: readonly string[] | undefined = ["", ""]; after !== undefined;) {
+    const start: readonly string[] = after;
+    yield () => {
+      const page = sql.allArrays<[topic: string, name: string, id: string]>(select, ...start);
+      for (const [topic, name, id] of page) if (isErased(topic) && !isStored(id)) sql.run(DELETE_KEY, topic, name);
+      after = page.at(pageSize - 1)?.slice(0, 2);
+    };
+  }
 }

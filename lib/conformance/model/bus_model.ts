@@ -56,6 +56,7 @@ export class BusModel {
     return listCodes({
       invalid: [
         draft.key === "",
+        has("keyForMs") && (!has("key") || has("due", "cron")),
         !Number.isInteger(draft.priority ?? 0),
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time"),
@@ -65,18 +66,13 @@ export class BusModel {
         !can.headers && has("headers", "via", "time", "priority"),
         !can.priority && Boolean(draft.priority) && !has("time") && !draft.via?.length,
         !can.deduplication && has("key") && !has("cron", "due"),
-        !can.longDeduplication && draft.deduplicationWindow === "days",
+        !can.lastingKeys && has("keyForMs"),
         !can.scheduling && (isSchedule(draft) || has("timeZone")),
         !can.expiry && has("ttlMs"),
         !can.producers && has("producer"),
         !can.sync && draft.sync,
       ],
     });
-  }
-
-  /** Whether the bus may have forgotten an idempotency key: one for days lasts until its event is removed, at least. */
-  mayHaveForgotten(draft: Draft): boolean {
-    return draft.deduplicationWindow === "days" && this.#byKey.get(formatKey(draft))?.isRemoved === true;
   }
 
   /** Returns the first attempt with the numbers of a draft's producer, if there is one. A retry must equal that. */

@@ -149,8 +149,6 @@ class Driver implements AsyncDisposable {
     const publish = () => this.#session.client.publish(topic, payload, options);
     const errors = this.#model.listPublishErrors(draft);
     if (errors.length > 0) return await assertRefused(publish, errors);
-    // The model leaves this outcome open.
-    if (this.#model.mayHaveForgotten(draft)) return;
     const mayReuseId = this.#subject.reusesIds && this.#model.collidesWithRemoved(draft);
     // A cursor or a group may take such a copy for a repeat: see docs/limits.md.
     if (mayReuseId && this.#cursors.size + this.#model.groups.size > 0) return;
@@ -167,7 +165,7 @@ class Driver implements AsyncDisposable {
     const model = this.#model;
     // The numbers of a producer would have to name equal events.
     const valid = drafts.map((draft) => ({ ...draft, producer: undefined }))
-      .filter((draft) => model.listPublishErrors(draft).length === 0 && !model.mayHaveForgotten(draft));
+      .filter((draft) => model.listPublishErrors(draft).length === 0);
     const answers = await Promise.all(
       valid.map(({ topic, payload, ...options }) => this.#session.client.publish(topic, payload, options)),
     );

@@ -66,7 +66,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     copy: fc.boolean(),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     key: pickRarely(3, "i", "i", "é /", ""),
-    deduplicationWindow: pickRarely(rarity, "minutes", "days"),
+    keyForMs: pickRarely(rarity, 30 * 86_400_000),
     producer,
     // An hour has passed only for a copy, or an event that was due long ago.
     ttlMs: pickRarely(4, 0, 3_600_000, 1e13),
@@ -74,10 +74,6 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     due: pickRarely(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
     cron: pickRarely(rarity, "0 3 29 2 *"),
     timeZone: pickRarely(2 * rarity, "Antarctica/Troll"),
-  }).map((draft) => {
-    // A publisher must use an id with one window only.
-    const suffix = draft.deduplicationWindow === "days" ? " for days" : "";
-    return { ...draft, key: draft.key && draft.key + suffix };
   });
 }
 

@@ -28,8 +28,8 @@ export interface Capabilities {
   readonly publishedBy: boolean;
   /** Whether `publish` takes a `key`. The `key` of a schedule needs only `scheduling`. */
   readonly deduplication: boolean;
-  /** Whether `publish` takes `deduplicationWindow: "days"`. */
-  readonly longDeduplication: boolean;
+  /** Whether `publish` takes any `keyForMs`. NATS takes one only within the duplicate window of its stream. */
+  readonly lastingKeys: boolean;
   /** Whether `publish` takes a `producer`. */
   readonly producers: boolean;
   /** Whether `publish` takes `cron`, and a `due` in the future. */
@@ -61,7 +61,7 @@ export const NO_CAPABILITIES: Capabilities = {
   backdating: false,
   publishedBy: false,
   deduplication: false,
-  longDeduplication: false,
+  lastingKeys: false,
   producers: false,
   scheduling: false,
   expiry: false,
@@ -79,7 +79,7 @@ export const FILE_CAPABILITIES: Capabilities = {
   backdating: true,
   publishedBy: true,
   deduplication: true,
-  longDeduplication: true,
+  lastingKeys: true,
   producers: true,
   scheduling: true,
   expiry: true,

@@ -152,12 +152,19 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
 export interface PublishOptions {
   /**
    * An idempotency key of 1 to 1000 characters, which belongs to the event's name. Of the events with one name and key,
-   * the first wins for two minutes. Later calls store nothing, and return its id and time with `duplicate`.
+   * the first wins for `keyForMs`. Later calls store nothing, and return its id and time with `duplicate`.
    *
    * The key of a delayed or recurring event names its schedule instead, and the last wins: it replaces the waiting
    * one. {@linkcode Later.cancel} takes that key.
    */
   readonly key?: string | undefined;
+  /**
+   * Time for which the bus remembers the `key`, in milliseconds: up to 365 days. The key outlives a prune of its event.
+   * A delayed or recurring event cannot have this option. `mem:` refuses it, and so does NATS beyond its duplicate window.
+   *
+   * @default two minutes
+   */
+  readonly keyForMs?: number | undefined;
   /**
    * Time until the event is published, in milliseconds. A hub counts it on its own clock. Until then,
    * {@linkcode Bus.later} has the event. Some process must subscribe to the bus, work on it or serve it when it is due.

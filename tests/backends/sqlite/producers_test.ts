@@ -71,11 +71,3 @@ for (const fault of ["insertion", "full disk"] as const) {
     },
   );
 }
-
-test("prune frees the key of days together with its event", async (bus) => {
-  const publish = () => bus.publish("a", "1", { key: "k", deduplicationWindow: "days" });
-  await publish();
-  await bus.prune({ keep: 0 });
-  await publish();
-  assert.deepEqual(await readTexts(bus), ["1"]);
-});

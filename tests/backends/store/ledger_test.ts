@@ -1,5 +1,6 @@
 /** Keys, producers and schedules mean the same on each embedded store, also as time passes and clocks jump. */
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { openRawBus, type RawBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
 import type { PruneOptions, Published } from "../../../mod.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
@@ -37,6 +38,8 @@ async function listSchedules(bus: RawBus): Promise<{ id: string; time: string }[
 
 interface Store {
   readonly bus: RawBus;
+  /** The SQLite file with the keys. */
+  readonly ledgerPath: string;
   /** Opens the store again, as another process would. */
   open(): Promise<RawBus>;
   prune(limits: PruneOptions): Promise<{ readonly events: number }>;
@@ -50,7 +53,13 @@ function test(name: string, run: (store: Store) => Promise<void>, schemes = ["di
       const path = `${directory.path}/bus`;
       const open = () => openRawBus(scheme === "mem:" ? scheme : scheme + path);
       await using bus = await open();
-      await run({ bus, open, prune: (limits) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, limits) });
+      const ledgerPath = scheme === "dir:" ? `${path}/work/groups.db` : path;
+      await run({
+        bus,
+        ledgerPath,
+        open,
+        prune: (limits) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, limits),
+      });
     });
   }
 }
@@ -69,23 +78,55 @@ test("stores events with keys once and in order, when two processes publish them
   assert.deepEqual(await readTexts(bus), [..."123123"]);
 });
 
-test("frees a key of days with its event, but not a key of minutes", async ({ bus, prune }) => {
-  const windows = ["minutes", "days", "days"] as const;
-  const publishAll = () =>
-    Array.fromAsync(windows, (deduplicationWindow, at) => bus.publish("a", "", { key: `${at}`, deduplicationWindow }));
-  await publishAll();
-  await prune({ keep: 1 });
-  assert.deepEqual((await publishAll()).map(({ duplicate }) => duplicate), [true, undefined, true]);
+const LASTING = { key: "k", keyForMs: 30 * DAY_MS };
+
+test("keeps a key after a prune of its event", async ({ bus, prune }) => {
+  const first = await bus.publish("a", "", LASTING);
+  assert.equal((await prune({ keep: 0 })).events, 1);
+  const repeat = await withClock(29 * DAY_MS, () => bus.publish("a", "", LASTING));
+  assert.deepEqual(repeat, { ...first, duplicate: true });
 });
 
-const WINDOWS_MS = { minutes: 2 * MINUTE_MS, days: 4 * DAY_MS };
+test("removes the keys of a topic at its erasure, also those of pruned events", async ({ bus, prune }) => {
+  const publishAll = (topic: string) =>
+    Promise.all(Array.from({ length: 300 }, (_, at) => bus.publish(topic, "", { ...LASTING, key: `${at}` })));
+  const countRepeats = async (topic: string) => (await publishAll(topic)).filter(({ duplicate }) => duplicate).length;
+  for (const topic of ["user:al", "user:ann", "user:bob"]) await publishAll(topic);
+  await prune({ keep: 400 });
+  await prune({ keep: 0, filter: "user:ann", dryRun: true });
+  assert.equal(await countRepeats("user:ann"), 300);
+  await prune({ keep: 0, filter: "user:ann" });
+  assert.deepEqual(await Array.fromAsync(["user:al", "user:ann", "user:bob"], countRepeats), [300, 0, 300]);
+});
+
+test("keeps a lasting key while the clock is set back", async ({ bus, prune }) => {
+  await bus.publish("a", "", LASTING);
+  await withClock(-HOUR_MS, async () => {
+    await prune({});
+    assert((await bus.publish("a", "", LASTING)).duplicate);
+  });
+});
+
+test("deletes expired keys at a prune, and as new keys arrive", async ({ bus, prune, ledgerPath }) => {
+  for (const key of "abcde") await bus.publish("a", "", { key, keyForMs: DAY_MS });
+  using sql = new DatabaseSync(ledgerPath, { readOnly: true });
+  const countKeys = () => sql.prepare("SELECT count(*) AS count FROM keys").get()?.count;
+  await withClock(2 * DAY_MS, async () => {
+    await bus.publish("a", "", LASTING);
+    assert.equal(countKeys(), 4);
+    await prune({});
+    assert.equal(countKeys(), 1);
+  });
+});
+
+const WINDOWS_MS = { minutes: 2 * MINUTE_MS, days: 30 * DAY_MS };
 const OTHER_WINDOW = { minutes: "days", days: "minutes" } as const;
 
 /** Each key shares its topic with a key of the other window, and its name with another one. */
 const KEYS = [["a", "k", "minutes"], ["a", "l", "days"], ["b", "k", "days"], ["b", "l", "minutes"]] as const;
 
 /** Times on both sides of the end of each window, and of a renewed one. The second is from a clock that lags. */
-const KEY_TIMES_MS = [0, -50_000, 119_000, 121_000, 240_000, 242_000, 4 * DAY_MS - 1000, 4 * DAY_MS + 1000];
+const KEY_TIMES_MS = [0, -50_000, 119_000, 121_000, 240_000, 242_000, 30 * DAY_MS - 1000, 30 * DAY_MS + 1000];
 
 for (const prunes of [false, true]) {
   test(`keeps each key for the window of its event, ${prunes ? "with" : "without"} prune`, async ({ bus, prune }) => {
@@ -98,8 +139,8 @@ for (const prunes of [false, true]) {
           const { first, endMs = -Infinity } = stored.get(topic + key) ?? {};
           const isRepeat = ms < endMs;
           // A repeat cannot change the window.
-          const deduplicationWindow = isRepeat ? OTHER_WINDOW[window] : window;
-          const result = await bus.publish(topic, "", { key, deduplicationWindow, sync: false });
+          const keyForMs = WINDOWS_MS[isRepeat ? OTHER_WINDOW[window] : window];
+          const result = await bus.publish(topic, "", { key, keyForMs, sync: false });
           const expected = isRepeat ? { ...first, duplicate: true } : { id: result.id, time: result.time };
           assert.deepEqual(result, expected, `the key ${key} of ${topic} after ${ms} ms`);
           if (!isRepeat) stored.set(topic + key, { first: result, endMs: ms + WINDOWS_MS[window] });

@@ -4,14 +4,13 @@
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
 import type { SourceStore } from "../../store/move/source.ts";
 import { MAX_PRODUCERS, type Receipt } from "../../store/producers.ts";
 import type { ArchivedLedger } from "./archive.ts";
 
-const SELECT_KEYS = "SELECT topic, name, id, added + iif(long, ?1, ?2) AS until FROM keys WHERE until > ?3";
+const SELECT_KEYS = "SELECT topic, name, id, expires FROM keys WHERE expires > ?";
 
 /** The copy of one ledger. */
 export class LedgerCopy {
@@ -22,8 +21,7 @@ export class LedgerCopy {
   readonly #newIds = new Map<string, string>();
 
   constructor(store: SourceStore) {
-    const { days, minutes } = DEDUPLICATION_WINDOW_SECONDS;
-    this.#keys = store.sql.allArrays(SELECT_KEYS, 1000 * days, 1000 * minutes, Date.now());
+    this.#keys = store.sql.allArrays(SELECT_KEYS, Date.now());
     const producers = store.listProducers();
     this.#receipts = producers.flatMap(({ id, progress }) => {
       const [, ...receipts]: [oldest: number, ...[number, Receipt][]] = JSON.parse(progress);

@@ -1,10 +1,11 @@
 /**
- * The options `--in`, `--at`, `--cron` and `--ttl` of `ollie pub`, which only a few publishers need.
+ * The options `--in`, `--at`, `--cron`, `--ttl` and `--key-for` of `ollie pub`, which only a few publishers need.
  *
  * @module
  */
 import type { RawPublishOptions } from "../../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
+import { isKeyForMs, KEY_FOR_RANGE } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -14,19 +15,25 @@ import { parseFutureTime } from "../../options/time.ts";
 import { logLine } from "../../output/failure.ts";
 
 /**
- * Reads when events are due, and when they expire.
+ * Reads when events are due, and when they and their keys expire.
  *
  * @param topic the topic of the events, for errors
- * @param values at most one of `--in`, `--at` and `--cron`
+ * @param values at most one of `--in`, `--at`, `--cron` and `--key-for`
  * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own
  * @throws {UsageError} If the option is not a length of time, a time, or a cron expression that occurs.
  */
 export async function parseTiming(
   topic: string,
-  { in: delay, at, cron, tz, ttl }: { readonly [_ in "in" | "at" | "cron" | "tz" | "ttl"]?: string },
+  values: { readonly [_ in "in" | "at" | "cron" | "tz" | "ttl" | "key-for"]?: string },
 ): Promise<() => RawPublishOptions> {
+  const { in: delay, at, cron, tz, ttl, "key-for": keyFor } = values;
   const ttlMs = ttl === undefined ? undefined : parseDuration(ttl, "--ttl");
+  if (keyFor !== undefined) {
+    const keyForMs = parseDuration(keyFor, "--key-for");
+    if (isKeyForMs(keyForMs)) return () => ({ keyForMs, ttlMs });
+    throw new UsageError(`--key-for takes a time ${KEY_FOR_RANGE}, not ${JSON.stringify(keyFor)}`);
+  }
   try {
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz });
     if (recurrence !== undefined) {

@@ -12,7 +12,14 @@ import { type EventContent, type EventHeaders, jsonToPayload, markText } from ".
 import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HEADER } from "../../event/headers.ts";
 import type { RawPublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
-import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS, PRODUCER_EXPECTED } from "./options.ts";
+import {
+  decodeKey,
+  decodeProducer,
+  isKeyForMs,
+  KEY_FOR_RANGE,
+  MAX_KEY_CHARACTERS,
+  PRODUCER_EXPECTED,
+} from "./options.ts";
 
 /** Maximum characters of a wrong value that an error repeats. */
 const MAX_QUOTED_LENGTH = 100;
@@ -20,7 +27,7 @@ const MAX_QUOTED_LENGTH = 100;
 /** The options that the fields of an event set. Its priority and its retention are among the headers. */
 export type EventOptions = Pick<
   RawPublishOptions,
-  "headers" | "key" | "producer" | "due" | "cron" | "timeZone" | "ttlMs" | "time" | "copy" | "via"
+  "headers" | "key" | "keyForMs" | "producer" | "due" | "cron" | "timeZone" | "ttlMs" | "time" | "copy" | "via"
 >;
 
 const NO_OPTIONS: EventOptions = {};
@@ -31,6 +38,7 @@ export type RefuseField = (name: string, problem: string) => never;
 /** The value of each field, once it is parsed. */
 interface FieldValues extends Required<Pick<EventOptions, "key" | "producer" | "due" | "cron" | "time" | "via">> {
   readonly headers: Readonly<Record<string, unknown>>;
+  readonly key_for: number;
   readonly tz: string;
   readonly ttl: number;
   readonly ttl_ms: number;
@@ -77,10 +85,8 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
   const flag = createScalarSyntax("true or false", (text) => /^(true|false)$/.test(text) ? text === "true" : undefined);
   return {
     headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
-    key: {
-      expected: `a text of 1 to ${MAX_KEY_CHARACTERS} characters`,
-      parse: (value) => isIdempotencyKey(value) ? value : undefined,
-    },
+    key: { expected: `a text of 1 to ${MAX_KEY_CHARACTERS} characters`, parse: decodeKey },
+    key_for: createTextSyntax(`a length of time such as "30d", ${KEY_FOR_RANGE}`, parseKeyFor),
     producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
     due: createTimeSyntax("a time, or a length of time such as 10m", "future"),
     cron: createTextSyntax('a text such as "0 3 * * *"', String),
@@ -97,6 +103,11 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
       parse: (value) => isVia(value) ? value : undefined,
     },
   };
+}
+
+function parseKeyFor(text: string): number | undefined {
+  const milliseconds = parseDuration(text)?.milliseconds;
+  return isKeyForMs(milliseconds) ? milliseconds : undefined;
 }
 
 function parseNumber(text: string): number | undefined {
@@ -116,6 +127,7 @@ const NEAR_MISSES: { readonly [Name in FieldName]?: readonly string[] } = {
   cron: ["cron", "cronexpression", "schedule"],
   tz: ["tz", "timezone"],
   key: ["key", "idempotencykey", "dedupkey", "dedupekey", "deduplicationkey", "deduplicationid"],
+  key_for: ["keyfor", "keyttl", "keyexpires", "dedupwindow", "deduplicationwindow", "duplicatewindow"],
   priority: ["priority", "prio", "jobpriority"],
   retain: ["retain", "retained"],
   headers: ["headers", "header"],
@@ -196,6 +208,7 @@ function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): Even
   const options: { -readonly [Name in keyof EventOptions]: EventOptions[Name] } = {};
   if (headers !== undefined) options.headers = headers;
   if (key !== undefined) options.key = key;
+  if (values.key_for !== undefined) options.keyForMs = values.key_for;
   if (producer !== undefined) options.producer = producer;
   if (due !== undefined) options.due = due;
   if (cron !== undefined) options.cron = cron;

@@ -211,13 +211,17 @@ export const PUBLISH = {
       "Lets the event expire after a duration such as `30s`, counted from when it is due.",
     ),
     ttl_ms: describeOptional(v.string(), TTL_MS_DESCRIPTION),
+    key_for: describeOptional(
+      v.string(),
+      "Remembers the idempotency key for a duration such as `30d`, up to `365d`. It does not go with `due` or `cron`.",
+    ),
     priority: describeOptional(v.string(), PRIORITY_DESCRIPTION),
     retain: describeOptional(v.string(), RETAIN_DESCRIPTION),
   }),
   headers: v.object({
     "Idempotency-Key": describeOptional(
       v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_KEY_CHARACTERS, KEY_EXPECTED)),
-      "A request that repeats a topic and key within two minutes publishes nothing, on a bus that remembers keys. " +
+      "A request that repeats a topic and key within two minutes, or within `key_for`, publishes nothing. " +
         "With `due` or `cron`, it replaces the waiting schedule, or adds another once that has fired.",
       "order-5",
     ),

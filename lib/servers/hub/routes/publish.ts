@@ -40,6 +40,9 @@ export interface ReadPublishOptions extends BodyLimits {
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in an idempotency key. */
 const MAX_DELIVERY_ID_LENGTH = 256;
 
+/** Time for which a delivery id is remembered. Senders of webhooks retry for a little more than three days. */
+const DELIVERY_KEY_FOR_MS = 4 * 24 * 60 * 60 * 1000;
+
 /**
  * Reads a request to publish an event.
  *
@@ -84,7 +87,7 @@ export async function readPublishRequest(
   const deliveryKey = deliveryId && await computeDeliveryKey(deliveryId, identifyingUrl, body);
   const deduplication = deliveryKey === undefined
     ? { key: idempotencyKey }
-    : toDeduplicationOptions(resolvedTopic, deliveryKey, timing.due !== undefined);
+    : toDeduplicationOptions(resolvedTopic, deliveryKey, timing.due !== undefined, capabilities);
   const recurrence = resolveRecurrence(resolvedTopic, timing);
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
@@ -117,8 +120,13 @@ async function computeDeliveryKey(deliveryId: string, url: string | undefined, b
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function toDeduplicationOptions(topic: string, key: string, isDelayed: boolean): RawPublishOptions {
-  if (!isDelayed) return { key, deduplicationWindow: "days" };
+function toDeduplicationOptions(
+  topic: string,
+  key: string,
+  isDelayed: boolean,
+  { lastingKeys }: Capabilities,
+): RawPublishOptions {
+  if (!isDelayed) return { key, keyForMs: lastingKeys ? DELIVERY_KEY_FOR_MS : undefined };
   // With a key, a retry would move the schedule, or add another once that has fired.
   return { producer: { id: `${topic} ${key}`, sequence: 0, oldest: 0 } };
 }

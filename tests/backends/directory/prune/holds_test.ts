@@ -65,19 +65,6 @@ Deno.test("prune keeps a late event for a group when the shared index has no spa
   assert.deepEqual(listNames(path), [nameAt(0)]);
 });
 
-Deno.test("prune releases the key of an event only when the event is gone, and never in a dry run", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  const publish = () => bus.publish("n", "", { key: "k", deduplicationWindow: "days" });
-  const { id } = await publish();
-  await bus.prune({});
-  assert((await publish()).duplicate);
-  Deno.removeSync(`${path}/events/${id}`);
-  await bus.prune({ dryRun: true });
-  assert((await publish()).duplicate);
-});
-
 Deno.test("prune records an expired event as a job before it removes the event", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

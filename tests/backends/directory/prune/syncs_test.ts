@@ -19,11 +19,11 @@ Deno.test("prune syncs its record before it removes an event, and that removal b
   );
 });
 
-Deno.test("prune syncs the removal of an event before it releases its key", async () => {
+Deno.test("an erasure syncs the removal of an event before it removes its key", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await bus.publish("n", "", { key: "k", deduplicationWindow: "days" });
-  const steps = await recordSteps(directory.path, () => bus.prune({ keep: 0 }));
+  await bus.publish("n", "", { key: "k", keyForMs: 4 * 86_400_000 });
+  const steps = await recordSteps(directory.path, () => bus.prune({ keep: 0, filter: "n" }));
   assertOrder(steps, "remove events/n", "sync events", "commit work/groups.db");
 });
 

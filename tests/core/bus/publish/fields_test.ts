@@ -98,6 +98,9 @@ Deno.test("each interface refuses a near miss with the right name, and stores no
     ttlMs: "ttl",
     timeZone: "tz",
     retained: "retain",
+    keyFor: "key_for",
+    keyForMs: "key_for",
+    "key-for": "key_for",
   };
   for (const [name, publish] of Object.entries(scene.publishers)) {
     for (const [written, meant] of Object.entries(misses)) {
@@ -139,6 +142,7 @@ const QUERY_VALUES = {
   tz: ["Europe/Berlin", "Etc/GMT+1", "Mars/Olympus"],
   ttl: ["1h", "1h 30m", "long", "99999999d"],
   ttl_ms: [3_600_000, "7200000", "1h"],
+  key_for: ["30d", "366d", "long"],
   priority: [5, "-3", "high"],
   retain: [true, false, "yes"],
   delayMs: [1000],

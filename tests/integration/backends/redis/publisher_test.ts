@@ -138,7 +138,7 @@ Deno.test("a publisher does not send a chained event after an earlier one has fa
 Deno.test("a stream remembers each idempotency key of a batch for its own window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { channels: true });
-  const days = { key: "long", deduplicationWindow: "days" } as const;
+  const days = { key: "long", keyForMs: 4 * 86_400_000 };
   const all = [days, {}, { key: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
@@ -146,6 +146,17 @@ Deno.test("a stream remembers each idempotency key of a batch for its own window
     .map(Number).sort((a, b) => a - b);
   assert(short > 60 && short <= 250, `${short}`);
   assert(long > 95 * 3600 && long < 193 * 3600, `${long}`);
+  assert.deepEqual(others, []);
+});
+
+Deno.test("a stream keeps a key with any other time in a key of Redis, which expires then", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"));
+  const first = await bus.publish("n", "", { key: "k", keyForMs: 3_600_000 });
+  assert.deepEqual(await bus.publish("n", "", { key: "k" }), { ...first, duplicate: true });
+  const [receipt, ...others] = await listReceipts(redis);
+  const seconds = Number(await redis.run("TTL", receipt));
+  assert(seconds > 3000 && seconds <= 3600, `${seconds}`);
   assert.deepEqual(others, []);
 });
 

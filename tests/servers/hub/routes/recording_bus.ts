@@ -8,7 +8,7 @@ export class RecordingBus extends MemoryBus {
   readonly options: (RawPublishOptions | undefined)[] = [];
 
   override get capabilities(): Capabilities {
-    return { ...super.capabilities, deduplication: true, longDeduplication: true };
+    return { ...super.capabilities, deduplication: true, lastingKeys: true };
   }
 
   override publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {

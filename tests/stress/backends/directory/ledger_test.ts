@@ -57,9 +57,9 @@ const COPY = { time: "2020-05-08T12:34:56Z", headers: { a: "b" } };
 for (
   const [kind, options] of Object.entries(
     {
-      "a key": { key: "k", deduplicationWindow: "days", headers: { a: "b" } },
+      "a key": { key: "k", keyForMs: 4 * 86_400_000, headers: { a: "b" } },
       "a producer": { producer: PRODUCER, headers: { a: "b" } },
-      "a key and a time": { key: "k", deduplicationWindow: "days", ...COPY },
+      "a key and a time": { key: "k", keyForMs: 4 * 86_400_000, ...COPY },
     } as const,
   )
 ) {

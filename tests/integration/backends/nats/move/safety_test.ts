@@ -76,7 +76,7 @@ testMove("a move lists all losses before it writes, and the copy finds no others
     const large = await bus.publish("large", new Uint8Array(5000));
     await bus.publish("large", new Uint8Array(5000), { ttlMs: 0 });
     await bus.publish("n", "urgent", { priority: 1, headers: { "nats-rollup": "all", lang: "de" } });
-    await bus.publish("n", "hook", { key: "k", deduplicationWindow: "days" });
+    await bus.publish("n", "hook", { key: "k", keyForMs: 4 * 86_400_000 });
     const cron = await bus.publish("report", "x", { cron: "0 0 L * *", timeZone: "UTC" });
     return { removed: removed.id, large: large.id, cron: cron.id };
   });
@@ -101,7 +101,7 @@ testMove("a move lists all losses before it writes, and the copy finds no others
       "the priorities in the group g",
       `the schedule ${ids.cron} of report`,
       'the spelling of the topic "a b"',
-      "the deduplication keys that last for days",
+      "the idempotency keys that last for more than two minutes",
     ].sort(),
   );
   await old.moveTo(server.url(), { force: true });
