@@ -5,6 +5,7 @@ import { openRawBus } from "../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { serve } from "../../servers/ninep/transcript.ts";
 import { callOllie } from "../../support/shared_process.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -18,12 +19,9 @@ async function isKnownAfter(days: number, address: string, topic: string): Promi
   return (await bus.publish(topic, "", { key: "k" })).duplicate === true;
 }
 
-async function assertLasts30Days(address: string, topic: string): Promise<void> {
-  assert.deepEqual(
-    [await isKnownAfter(29, address, topic), await isKnownAfter(31, address, topic)],
-    [true, false],
-    topic,
-  );
+async function assertLasts30Days(address: string, ...topics: string[]): Promise<void> {
+  for (const topic of topics) assert.equal(await isKnownAfter(29, address, topic), true, topic);
+  for (const topic of topics) assert.equal(await isKnownAfter(31, address, topic), false, topic);
 }
 
 async function succeed(args: string[], stdin?: string): Promise<void> {
@@ -42,7 +40,7 @@ Deno.test("a key lasts for its time through each interface", async () => {
     await succeed(["pub", "--json", address], `{"topic":"${name}.line","payload":1,"key":"k","key_for":"30d"}`);
     await using bus = await openBus(address);
     await bus.publish(`${name}.library`, 1, { key: "k", keyForMs: 30 * DAY_MS });
-    for (const way of ["pub", "line", "library"]) await assertLasts30Days(served.path, `${name}.${way}`);
+    await assertLasts30Days(served.path, `${name}.pub`, `${name}.line`, `${name}.library`);
   }
   const post = async (path: string, headers: Record<string, string>, body: string) => {
     const response = await fetch(`${served.url}${path}?key_for=30d`, { method: "POST", headers, body });
@@ -58,11 +56,14 @@ Deno.test("a key lasts for its time through each interface", async () => {
 Deno.test("a lasting key survives a prune and a move to SQLite", async () => {
   using directory = temporaryDirectory();
   const [from, to] = [`${directory.path}/bus`, `sqlite:${directory.path}/bus.db`];
-  await succeed(["pub", ...LASTING, from, "moved"]);
-  await succeed(["prune", "--keep", "0", from]);
+  {
+    await using bus = await openRawBus(from);
+    await bus.publish("moved", "", { key: "k", keyForMs: 30 * DAY_MS });
+  }
+  assert.equal((await pruneDirectory(from, { keep: 0 })).events, 1);
   await succeed(["move", from, to]);
   await succeed(["pub", ...LASTING, to, "new"]);
-  for (const topic of ["moved", "new"]) await assertLasts30Days(to, topic);
+  await assertLasts30Days(to, "moved", "new");
 });
 
 Deno.test("pub --json --key-for applies to each line with an idempotency key and no time of its own", async () => {

@@ -74,7 +74,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
     return reports;
   }
 
-  await t.step("when a relay with a window of days dies after a publish, and is down for three days", async () => {
+  await t.step("when a relay with lasting keys dies after a publish, and is down for three days", async () => {
     await run(`${SHOP}placeOrder("lamp");`);
     await run(killBefore(RELAY_FOR_DAYS, "DELETE"), ["faketime", "--exclude-monotonic", "-f", "-73h"]);
     assert(Date.parse((await readEvents("{time}")).trim()) < Date.now() - 72 * HOUR_MS);
@@ -114,13 +114,13 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
     await using served = await openBus(`sqlite:${dirname(home)}/shop.db`);
     await using hub = await serveHub(served, {
       port: 0,
-      tokens: await Tokens.parse("reader ann sub=>\nwriter bob all"),
+      tokens: await Tokens.parse("reader ann sub=>"),
     });
     const { host } = new URL(hub.url);
     const outages = [
       [RELAY, `sqlite:${disk.path}/bus.db`, /full|space/],
       [RELAY, `ws://:reader@${host}`, /may not publish/],
-      [RELAY_FOR_DAYS, `ws://:writer@${host}`, /window of days/],
+      [RELAY_FOR_DAYS, "mem:", /no lasting keys/],
     ] as const;
     for (const [program, address, error] of outages) {
       await using relay = start(program.replace("sqlite:../shop.db", address));
