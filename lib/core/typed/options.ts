@@ -16,7 +16,7 @@ import {
 import { checkOptions, isRecord, type OptionRules, SIGNAL, TEXT } from "../../platform/runtime/options.ts";
 import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
-import { isIdempotencyKey, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
+import { isIdempotencyKey, isKeyForMs, KEY_FOR_RANGE, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
 import { isPriority, normalizeHeaders, PRIORITY_RANGE, RETAIN_HEADER } from "../event/headers.ts";
 import type { BatchWorkOptions, PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
 
@@ -27,6 +27,7 @@ export const KEY_RULE = { expected: `a string of 1 to ${MAX_KEY_CHARACTERS} char
 
 const PUBLISH_RULES: OptionRules<PublishOptions> = {
   key: KEY_RULE,
+  keyForMs: { expected: `a number of milliseconds, ${KEY_FOR_RANGE}`, accepts: isKeyForMs },
   delayMs: {
     expected: "a number of milliseconds from 0, up to 100 years",
     accepts: (value) => typeof value === "number" && value >= 0 && value <= MAX_DELAY_MS,

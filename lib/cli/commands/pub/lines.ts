@@ -174,13 +174,14 @@ async function createLineParser(
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
   const isCopy = createCopyTest();
-  const parseCopy = (line: Uint8Array) => parseEventLine(decodeEventLines(line), { isCopy });
+  const defaults = getTiming?.();
+  const parseCopy = (line: Uint8Array) => parseEventLine(decodeEventLines(line), { isCopy, defaults });
   if (bus === undefined || bus.capabilities.backdating) return parseCopy;
   const shiftTime = createTimeShifter();
   if (bus.capabilities.headers) return (line) => shiftTime(parseCopy(line));
   // Each line of `ollie sub` has a time, which this bus cannot carry.
   return (line) => {
-    const event = parseEventLine(decodeEventLines(line));
+    const event = parseEventLine(decodeEventLines(line), { defaults });
     return { ...event, ...adaptTextMark(event, bus.capabilities), time: undefined };
   };
 }
