@@ -121,6 +121,9 @@ const MAX_REASON_LENGTH = 4000;
 
 const EMPTY_PAYLOAD = new Uint8Array();
 
+/** The job that holds unsent output of a batch, by the batch's name. */
+const batchWriters = new Map<string, RawJob>();
+
 /** Options of the methods `retry` and `release` of a job. */
 export interface RetryOptions {
   /**
@@ -179,6 +182,8 @@ export class RawJob extends RawEvent {
   #answered: { readonly answer: JobAnswer; readonly recorded: Promise<void> } | undefined;
   /** Log output not yet sent to the group. */
   #pendingOutput = NO_OUTPUT;
+  /** The name of the batch whose output this job shares. */
+  #batch: string | undefined;
   /** Set while a log flush is scheduled or in flight. */
   #logTimer: Timer | undefined;
 
@@ -282,6 +287,8 @@ export class RawJob extends RawEvent {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
     if (output.batch !== this.#pendingOutput.batch) this.#flush();
     this.#pendingOutput = { ...joinOutput(this.#pendingOutput, output), batch: output.batch };
+    this.#batch ??= output.batch;
+    if (output.batch !== undefined && output.text !== "") batchWriters.set(output.batch, this);
     this.#scheduleFlush();
   }
 
@@ -299,6 +306,10 @@ export class RawJob extends RawEvent {
   #flush(): Promise<void> | undefined {
     const output = this.#pendingOutput;
     this.#pendingOutput = NO_OUTPUT;
+    if (output.batch !== undefined && batchWriters.get(output.batch) === this) batchWriters.delete(output.batch);
+    // The group must have the batch's output before this job's own output or answer, or a follower would miss it.
+    const writer = this.#batch === undefined ? undefined : batchWriters.get(this.#batch);
+    if (writer !== undefined) writer.#flush();
     // A job must not fail because of its log. The answer reports the same error.
     return output.text === "" && output.batch === undefined ? undefined : this.#owner.log?.(output).catch(() => {});
   }

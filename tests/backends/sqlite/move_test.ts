@@ -1,11 +1,12 @@
 /** A SQLite bus as the old or the new bus of a move. `../store/move_test.ts` has whole moves. */
 import assert from "node:assert/strict";
-import type { SqliteBus } from "../../../lib/backends/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
 import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
 import { APPLICATION_ID } from "../../../lib/backends/sqlite/schema.ts";
 import { moveBus } from "../../../lib/backends/store/move/move.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
+import { createBatchLog } from "../../../lib/core/work/job.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -28,6 +29,18 @@ test("a move syncs each commit of the new bus", async (bus, path) => {
   using disk = new WatchedDisk();
   await move(path, `${path}.new`);
   assert.deepEqual(new Set(disk.commits), new Set(["synced"]));
+});
+
+test("a move keeps the output of a batch for each of its jobs", async (bus, path) => {
+  for (const text of ["1", "2"]) await bus.publish("a", text);
+  const jobs = bus.work("g");
+  const batch = [await takeJob(jobs), await takeJob(jobs)];
+  createBatchLog(batch)({ text: "shared", skipped: 0 });
+  await Promise.all(batch.map((job) => job.ack()));
+  await bus.close();
+  await move(path, `${path}.new`);
+  await using moved = new SqliteBus(`${path}.new`);
+  for (const { id } of batch) assert.equal((await moved.groups.job("g", id))?.attempts[0].output, "shared");
 });
 
 /** The rows that a move must not change. */

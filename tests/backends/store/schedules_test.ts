@@ -10,6 +10,7 @@ import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { PausedAccount, steppedClock, turnsDuring } from "../../support/turns.ts";
+import { STORES, unpackSample } from "./formats/sample.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
 
@@ -49,30 +50,27 @@ Deno.test("the requests of a restricted user read only that user's schedules", a
   }
 });
 
-for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]]) {
-  Deno.test(`a ledger on ${scheme} without the index of authors gets it, and keeps its schedules`, async () => {
+for (const store of STORES) {
+  Deno.test(`a ledger in a ${store} without the index of authors gets it, and keeps its schedules`, async () => {
     using directory = temporaryDirectory();
-    const address = `${scheme}${directory.path}/bus`;
-    {
-      await using bus = await openRawBus(address);
-      await bus.publish("a", "12", { due: FAR, headers: { "published-by": "ann" } });
-      await bus.publish("b", "", { due: FAR });
-    }
-    const sql = new Sqlite(`${directory.path}/${file}`);
-    sql.exec("DROP INDEX by_author; DROP VIEW ollie_format; PRAGMA user_version = 7");
-    sql.exec("UPDATE schedules SET metadata = 'not JSON' WHERE topic = 'b'");
+    const { address, file } = unpackSample(7, store, directory.path);
+    const sql = new Sqlite(file);
+    sql.exec("UPDATE schedules SET metadata = 'not JSON' WHERE topic = 'backup'");
     sql.close();
 
     await using bus = await openRawBus(address, { log() {} });
-    assert.deepEqual((await bus.later?.list())?.map(({ author, size }) => [author, size]), [["ann", 2], [
-      undefined,
-      0,
+    assert.deepEqual((await bus.later?.list())?.map(({ author, size }) => [author, size]), [[undefined, 3], [
+      "ann",
+      3,
     ]]);
     await bus.publish("c", "", { due: FAR, headers: { "published-by": "ann" } });
     // A second connection checks the file against the log that has the change.
     await using other = await openRawBus(address);
     const plans = await explainListings(async () => {
-      assert.deepEqual((await other.later?.list({ author: "ann" }))?.map(({ topic }) => topic), ["a", "c"]);
+      assert.deepEqual((await other.later?.list({ author: "ann" }))?.map(({ topic }) => topic).sort(), [
+        "c",
+        "reminder:ann",
+      ]);
     });
     assert.deepEqual(plans, [BY_AUTHOR]);
   });

@@ -23,6 +23,7 @@ const ROW_SIZES = {
   log: "length(payload)",
   schedules: "length(payload)",
   outbox: "length(payload)",
+  batches: "length(text)",
   jobs: "(SELECT sum(length(text)) FROM attempts WHERE job = jobs.number)",
 } as const;
 
@@ -62,6 +63,8 @@ export function* rewriteRows(
 /** @param meanwhile statements that run while the rows are deleted */
 function formatRewrite(table: string, condition: string, meanwhile = ""): string {
   const [rows, copy] = [`FROM ${table} WHERE ${condition}`, `temp.copy_of_${table}`];
-  return `CREATE TABLE ${copy} AS SELECT * ${rows}; DELETE ${rows}; ${meanwhile}
+  // The deletion of a batch's last attempt would take its output along.
+  const detach = table === "attempts" ? `UPDATE attempts SET batch = NULL WHERE batch NOT NULL AND ${condition};` : "";
+  return `CREATE TABLE ${copy} AS SELECT * ${rows}; ${detach} DELETE ${rows}; ${meanwhile}
     INSERT INTO ${table} SELECT * FROM ${copy}; DROP TABLE ${copy};`;
 }

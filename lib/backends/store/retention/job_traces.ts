@@ -14,6 +14,7 @@ import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { type EventTable, MAX_SEQ, type Row } from "../event_table.ts";
 import type { Steps } from "../steps.ts";
 import { searchPage } from "../table_pages.ts";
+import { eraseBatchOutput } from "../work/batch_outputs.ts";
 import { RESTART_REASON } from "../work/job_tables.ts";
 import { ALL_ROWS, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
@@ -22,6 +23,8 @@ import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 const SELECT_JOBS = `SELECT number, id, topic, worker NOT NULL,
     reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
   FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
+
+const FIND_NEXT_BATCH = "SELECT number FROM batches WHERE number > ? AND text != '' ORDER BY number LIMIT 1";
 
 type ListedJob = [number: number, id: string, topic: string, isRunning: number, hasTraces: number];
 
@@ -96,6 +99,12 @@ export class JobTraces {
       runningId ??= jobs.find(([, , , isRunning]) => isRunning)?.[1];
       yield () => jobs.forEach(([number]) => clearJob(sql, number));
     }
+    for (let batch: number | undefined = 0; (batch = sql.getNumber(FIND_NEXT_BATCH, batch)) !== undefined;) {
+      const number = batch;
+      const events = sql.allArrays<[string, string]>("SELECT id, topic FROM batch_events WHERE batch = ?", number);
+      const isErased = events.some(([id, topic]) => isAffected(decodeTopic(topic)) && !isStored(id));
+      yield () => isErased && eraseBatchOutput(sql, number);
+    }
     yield () => {
       for (const [id, payload] of sql.allArrays<[string, string]>("SELECT id, payload FROM outbox")) {
         if (!this.#quotesErasedJob(payload)) continue;
@@ -103,6 +112,7 @@ export class JobTraces {
       }
     };
     yield* rewriteRows(sql, "jobs", ALL_ROWS);
+    yield* rewriteRows(sql, "batches", ALL_ROWS);
     yield* rewriteRows(sql, "outbox", ALL_ROWS);
     if (runningId === undefined) return;
     throw new Error(
