@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { PARTIAL_RETRY_HEADER } from "../../core/work/rules.ts";
 import {
   classifyHttpStatus,
   ERROR_CODE_HEADER,
@@ -19,6 +20,8 @@ export interface HubResponse {
   readonly status: number;
   /** The code of the error, if the hub has named one. */
   readonly code?: ErrorCode;
+  /** The header `Ollie-Partial-Retry`, if a retry has left jobs out. */
+  readonly partialRetry?: string | undefined;
   /** Length of the request's token; 0 if it had none. */
   readonly tokenLength?: number;
   /** The body. */
@@ -100,7 +103,8 @@ export async function sendHubRequest(
     const bytes = await readResponseBody(response.body);
     const code = parseErrorCode(response.headers.get(ERROR_CODE_HEADER));
     const text = new TextDecoder().decode(bytes);
-    return { status: response.status, code, tokenLength: token?.length ?? 0, bytes, text };
+    const partialRetry = response.headers.get(PARTIAL_RETRY_HEADER) ?? undefined;
+    return { status: response.status, code, partialRetry, tokenLength: token?.length ?? 0, bytes, text };
   } catch (error) {
     abort();
     throw error;

@@ -7,6 +7,7 @@ import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { formatJobAction } from "../../core/work/fields.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
+import { PartialRetryError } from "../../core/work/rules.ts";
 import {
   checkGroupName,
   type DeadJobsOptions,
@@ -21,7 +22,7 @@ import {
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { errorMessage, errorReason, hasCode } from "../../platform/runtime/errors.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
 import { classifyHttpRefusal, formatHttpRefusal, type HubResponse } from "./http_request.ts";
@@ -83,10 +84,10 @@ class HubApi {
 
   #checkStatus(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
-    throw new BusError(
-      classifyHttpRefusal(response),
-      `${this.#transport.name}: ${formatHttpRefusal(response)}`,
-    );
+    const message = `${this.#transport.name}: ${formatHttpRefusal(response)}`;
+    if (response.partialRetry === undefined) throw new BusError(classifyHttpRefusal(response), message);
+    const fields = new URLSearchParams(response.partialRetry);
+    throw new PartialRetryError(message, Number(fields.get("retried")), fields.get("reason") ?? "");
   }
 }
 
@@ -103,9 +104,6 @@ export async function checkHubReady(transport: Transport): Promise<void> {
 
 /** Number of ids in a request. A hub limits the size of its body, and must answer before the timeout. */
 const MAX_IDS_PER_REQUEST = 1000;
-
-/** Matches the count and the reason in the message of `createRetryError`. An error of a hub has no other fields. */
-const RETRY_CONFLICT_PATTERN = / of the group \S+(?: \(retried: (\d+)\))?: (.*)/;
 
 /** The work groups of one hub. */
 export class HubGroups implements RawWorkGroups {
@@ -206,15 +204,14 @@ export class HubGroups implements RawWorkGroups {
         count += (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
       } catch (error) {
         // A job whose event was removed must not stop the later batches.
-        const conflict = hasCode(error, "conflict") && RETRY_CONFLICT_PATTERN.exec(errorMessage(error));
-        if (!conflict || ids.length <= MAX_IDS_PER_REQUEST) throw error;
-        count += Number(conflict[1] ?? 0);
-        conflictReason ??= conflict[2];
+        if (!(error instanceof PartialRetryError) || ids.length <= MAX_IDS_PER_REQUEST) throw error;
+        count += error.retriedCount;
+        conflictReason ??= error.reason;
       }
     }
     if (conflictReason === undefined) return count;
     const jobs = `${ids.length - count} of the jobs of the group ${group} (retried: ${count})`;
-    throw new BusError("conflict", `cannot retry ${jobs}: ${conflictReason}`);
+    throw new PartialRetryError(`cannot retry ${jobs}: ${conflictReason}`, count, conflictReason);
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */

@@ -267,7 +267,8 @@ export class HubWorker implements ClientObserver {
     if (job.lossError !== undefined) throw job.lossError;
     const fields = formatJobAction(action);
     if ("reason" in fields) fields.reason = fields.reason.slice(-this.#maxTextLength);
-    const payload = { ...fields, job: job.name, jobs: capacity };
+    const lost = action.type === "abandon" ? action.lost : undefined;
+    const payload = { ...fields, job: job.name, jobs: capacity, lost };
     try {
       if (connection && await this.#client.requestOnce(connection, `__${action.type}`, payload)) return;
     } catch (error) {

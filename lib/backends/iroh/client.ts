@@ -6,6 +6,7 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
+import { PARTIAL_RETRY_HEADER } from "../../core/work/rules.ts";
 import { ERROR_CODE_HEADER, parseErrorCode } from "../../platform/errors/bus_error.ts";
 import type { DuplexStream } from "../../platform/network/byte_stream.ts";
 import { NodeStream } from "../../platform/network/node_stream.ts";
@@ -106,6 +107,7 @@ async function sendRequest(
     return {
       status: response.statusCode ?? 0,
       code,
+      partialRetry: response.headers[PARTIAL_RETRY_HEADER]?.toString(),
       tokenLength: address.token?.length ?? 0,
       bytes,
       text: new TextDecoder().decode(bytes),

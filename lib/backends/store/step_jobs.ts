@@ -11,6 +11,12 @@ export const STEP = {
     `CREATE TRIGGER release_batch AFTER DELETE ON attempts
     WHEN old.batch NOT NULL AND NOT EXISTS (SELECT 1 FROM attempts WHERE batch = old.batch)
     BEGIN DELETE FROM batches WHERE number = old.batch; DELETE FROM batch_events WHERE batch = old.batch; END`,
+    // Two states of a job, which were only in the words of its reason, become columns.
+    "ALTER TABLE jobs ADD COLUMN restarts INTEGER NOT NULL DEFAULT 0",
+    "ALTER TABLE jobs ADD COLUMN lost INTEGER NOT NULL DEFAULT 0",
+    `UPDATE jobs SET restarts = 1, reason = '' WHERE state = 'cancelling'
+      AND reason = 'restarts once its worker has stopped it; if that hangs, kill the worker'`,
+    "UPDATE jobs SET lost = 1 WHERE reason = 'the worker vanished' OR reason GLOB 'the worker did not answer within*'",
   ].join(";"),
   database: "",
   directory: "",

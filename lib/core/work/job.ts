@@ -20,9 +20,9 @@ export type JobAnswer =
   | { readonly type: "release"; readonly delayMs?: number | undefined; readonly reason?: string | undefined }
   /**
    * The attempt has failed, as with `retry`, but its code may still run. So the job also waits for the worker's
-   * `graceMs`.
+   * `graceMs`. A bus or a server sets `lost` if the worker has vanished without an answer, as the job may have killed it.
    */
-  | { readonly type: "abandon"; readonly reason?: string | undefined }
+  | { readonly type: "abandon"; readonly reason?: string | undefined; readonly lost?: boolean | undefined }
   /**
    * The attempt continues under a {@linkcode JobLease}, which the bus stores. The lease outlives this worker and its
    * process. If it expires, the attempt is abandoned.

@@ -62,7 +62,11 @@ export function parseAction(
   const { job: name } = readFields<`__${JobAction["type"]}`>(payload);
   if (typeof name !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
   const fields = toFields(payload);
-  return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };
+  const action = parseJobAction(type, fields);
+  // A hub whose bus is this hub passes on the loss of its own client.
+  const isLost = action.type === "abandon" && readFields<"__abandon">(payload).lost === true;
+  const capacity = parseField(fields, "jobs", CAPACITY_FIELD);
+  return { name, action: isLost ? { ...action, lost: true } : action, capacity };
 }
 
 /** Reads the fields of a payload as text fields. A number or a boolean stands for its text. */

@@ -6,6 +6,7 @@
 import { Buffer } from "node:buffer";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
+import { PARTIAL_RETRY_HEADER, PartialRetryError } from "../../core/work/rules.ts";
 import { BusError, ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -131,7 +132,9 @@ export function toHttpError(error: Error, log: (message: string) => void): HttpE
     return new HttpError(429, error.message, { "retry-after": String(Math.ceil(error.retryAfterMs / 1000)) });
   }
   if (error instanceof BusError) {
-    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), {}, { cause: error });
+    const fields = error instanceof PartialRetryError && { retried: String(error.retriedCount), reason: error.reason };
+    const headers = fields ? { [PARTIAL_RETRY_HEADER]: String(new URLSearchParams(fields)) } : undefined;
+    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), headers, { cause: error });
   }
   log(`internal error: ${errorStack(error)}`);
   return new HttpError(500, "internal error");

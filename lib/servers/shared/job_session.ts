@@ -14,7 +14,7 @@
  */
 import type { RawBus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type JobAction, type RawJob, type SettleResult } from "../../core/work/job.ts";
-import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
+import { toLostWorkerOutcome } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import type { Visitor } from "../auth/visitor.ts";
@@ -180,7 +180,7 @@ export class JobSession {
   async abandon(): Promise<void> {
     const names = this.request.options.proxy ? [] : [...this.#activeJobs.keys()];
     // A job whose answer is under way keeps that answer. The bus records all answers before the worker leaves.
-    for (const name of names) this.settle(name, { type: "abandon", reason: WORKER_LOST_REASON }).catch(() => {});
+    for (const name of names) this.settle(name, toLostWorkerOutcome(this.request.options)).catch(() => {});
     await this.close();
   }
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { DirectoryBus, HubBus, MemoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { PartialRetryError } from "../../../lib/core/work/rules.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { awaitReady, takeJob } from "../../support/reading.ts";
@@ -54,6 +55,16 @@ Deno.test("a retry goes on after batches with removed events, and reports the co
     message: /^cannot retry 3 of the jobs of the group g \(retried: 1998\): the event was removed/,
   });
   assert.equal((await served.bus.groups.jobs("g", ["dead"])).length, 3);
+});
+
+Deno.test("a retry adds up the counts of its batches, however the hub words its error", async () => {
+  await using served = await serveDeadJobs([]);
+  using _ = replaceMethod(served.bus.groups, "retry", () => Promise.reject(new PartialRetryError("no", 7, "a & b…")));
+  await assert.rejects(served.groups.retry("g", Array(1001).fill("id")), {
+    code: "conflict",
+    message: "cannot retry 987 of the jobs of the group g (retried: 14): a & b…",
+    retriedCount: 14,
+  });
 });
 
 Deno.test("a retry of all dead jobs includes those whose ids do not fit in a line", async () => {

@@ -8,7 +8,7 @@
 import { hasPassed } from "../../../core/event/headers.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { OPTION_FIELDS } from "../../../core/work/fields.ts";
-import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
+import { toLostWorkerOutcome } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
@@ -17,7 +17,7 @@ import type { Row } from "../../store/event_table.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { selectNewEvents } from "../../store/work/backlog.ts";
 import { GroupPosition } from "../../store/work/group_position.ts";
-import { type Group, type JobRow, RESTART_REASON, type StoredWorkerOptions } from "../../store/work/job_tables.ts";
+import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_tables.ts";
 import { type ConsumerConfig, errors, type Msg } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { MISSING_FEATURES } from "../missing_features.ts";
@@ -51,8 +51,7 @@ type OpenJob =
 
 const SELECT_OPEN_JOBS = `SELECT jobs.*, options, secret, duration AS leaseMs, leases.expires AS leaseEnd FROM jobs
   LEFT JOIN workers ON workers.number = jobs.worker LEFT JOIN leases ON leases.worker = jobs.worker
-  WHERE jobs.name = ? AND (state IN ('blocked', 'waiting', 'retrying', 'running', 'dead')
-    OR state = 'cancelling' AND reason = '${RESTART_REASON}')`;
+  WHERE jobs.name = ? AND (state IN ('blocked', 'waiting', 'retrying', 'running', 'dead') OR restarts)`;
 
 /** The answer to a delivery that stays with the consumer. */
 interface Requeue {
@@ -233,7 +232,7 @@ function convertJob(delivered: AttemptedJob, old: OpenJob | undefined): JobRecor
     return toRecord(delivered, leaseMs + (options.graceMs ?? 0));
   }
   if (old.secret === null) {
-    return applyAnswer(job, { type: options.proxy ? "release" : "abandon", reason: WORKER_LOST_REASON }, options);
+    return applyAnswer(job, toLostWorkerOutcome(options), options);
   }
   const { secret, leaseMs, leaseEnd } = old;
   return applyAnswer(job, { type: "lease", secret, leaseMs }, options, leaseEnd - leaseMs);

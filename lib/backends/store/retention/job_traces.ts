@@ -15,7 +15,6 @@ import { type EventTable, MAX_SEQ, type Row } from "../event_table.ts";
 import type { Steps } from "../steps.ts";
 import { searchPage } from "../table_pages.ts";
 import { eraseBatchOutput } from "../work/batch_outputs.ts";
-import { RESTART_REASON } from "../work/job_tables.ts";
 import { ALL_ROWS, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 
@@ -122,6 +121,6 @@ export class JobTraces {
 }
 
 function clearJob(sql: Sqlite, number: number): void {
-  sql.run("UPDATE jobs SET reason = '' WHERE number = ? AND reason != ?", number, RESTART_REASON);
+  sql.run("UPDATE jobs SET reason = '' WHERE number = ?", number);
   sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
 }

@@ -29,7 +29,10 @@ A **duration** is a number and a unit, such as \`500ms\`, \`10s\`, \`2m\`, \`1h\
 one JSON value on each line; its schema is the array of these values.
 
 The body of an **error** is a line with the reason, and the header \`Ollie-Error-Code\` has its code. A retry can help \
-after these codes: ${RETRYABLE_CODES.join(", ")}.
+after these codes: ${
+  RETRYABLE_CODES.join(", ")
+}. If a retry of jobs leaves some out, the header \`Ollie-Partial-Retry\` \
+has the fields \`retried\` (the number of the others) and \`reason\`, in the form of a query.
 
 A hub without tokens needs no credentials.`;
 

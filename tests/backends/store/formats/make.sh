@@ -1,6 +1,7 @@
 #!/bin/bash
 # Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a SQLite bus, each with a cursor, a
-# key, schedules, and a job in each state. The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
+# key, schedules, and a job in each state. NUMBER-attempts.tar.gz has two more buses, with suspected poison jobs, a
+# restarting job and the output of a batch. The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
 set -euo pipefail
 ollie=("$@")
 samples=$(realpath "$(dirname "$0")")
@@ -25,6 +26,22 @@ work() {
   rm started
 }
 
+# Starts a worker for the group and topic $2, and waits until $3 commands run. They end with their worker.
+hold() {
+  "${ollie[@]}" work -g "$2" -e "$2" -j "$3" --retries 1 --backoff 0s..0s "$1" -- \
+    sh -c 'echo >>started; exec sleep 60' &
+  until [ -e started ] && [ "$(wc -l <started)" -eq "$3" ]; do kill -0 $!; sleep 0.1; done
+  rm started
+}
+
+# The reserves are random bytes, and cursors/ has the paths of this machine.
+pack() {
+  local format
+  format=$(sqlite3 -readonly database 'PRAGMA user_version')
+  tar --owner=0 --group=0 --numeric-owner --exclude='reserve*' --exclude=cursors -czf "$samples/$format$1.tar.gz" ./*
+  rm -r ./*
+}
+
 for bus in dir:directory sqlite:database; do
   "${ollie[@]}" pub -d red $bus color
   "${ollie[@]}" work -g send -e 'mail.*' --drain $bus -- true
@@ -37,7 +54,22 @@ for bus in dir:directory sqlite:database; do
   "${ollie[@]}" pub --at 2200-01-01T00:00:00Z --key tea --header published-by=ann -d tea $bus reminder:ann
   "${ollie[@]}" pub --cron '0 3 29 2 *' --tz UTC -d all $bus backup
 done
+pack ""
 
-# The reserves are random bytes, and cursors/ has the paths of this machine.
-format=$(sqlite3 -readonly database 'PRAGMA user_version')
-tar --owner=0 --group=0 --numeric-owner --exclude='reserve*' --exclude=cursors -czf "$samples/$format.tar.gz" ./*
+for bus in dir:directory sqlite:database; do
+  for topic in batch batch suspect suspect; do "${ollie[@]}" pub -d $topic $bus $topic; done
+  "${ollie[@]}" work -g batch -e batch --batch 2 --drain $bus -- echo shared
+  hold $bus suspect 2
+  kill -KILL $!
+  wait
+  # The next process records the loss of the worker.
+  until [ "$("${ollie[@]}" jobs list -g suspect --json $bus | grep -c '"failures":1')" -eq 2 ]; do sleep 0.1; done
+  id=$("${ollie[@]}" pub -v -d restart $bus restart)
+  hold $bus restart 1
+  # A stopped worker cannot carry out the restart.
+  kill -STOP $!
+  "${ollie[@]}" jobs retry -g restart $bus "$id"
+  kill -KILL $!
+  wait
+done
+pack -attempts

@@ -1,30 +1,33 @@
 /** Jobs that keep losing their worker run one at a time. */
 import assert from "node:assert/strict";
-import { type Jobs, MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import { HubBus, type Jobs, MemoryBus, type RawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
-import { toExpiredLeaseOutcome, WORKER_LOST_REASON } from "../../../../lib/core/work/rules.ts";
+import type { JobOutcome } from "../../../../lib/core/work/job.ts";
+import { toExpiredLeaseOutcome, toLostWorkerOutcome, WORKER_LOST_REASON } from "../../../../lib/core/work/rules.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Takes a job of each worker, and answers as a hub does when its client has vanished. */
-async function loseJobs(workers: readonly Jobs[], reason = WORKER_LOST_REASON): Promise<void> {
-  for (const job of await Promise.all(workers.map(takeJob))) await job.perform({ type: "abandon", reason });
+async function loseJobs(workers: readonly Jobs[], outcome: JobOutcome = toLostWorkerOutcome({})): Promise<void> {
+  for (const job of await Promise.all(workers.map(takeJob))) await job.perform(outcome);
 }
 
 const CASES = [
   { name: "two crashes", losses: 2, retries: 5, group: "g" },
-  { name: "two expired leases", losses: 2, retries: 5, group: "g", reason: toExpiredLeaseOutcome(1000).reason },
+  { name: "two expired leases", losses: 2, retries: 5, group: "g", outcome: toExpiredLeaseOutcome(1000) },
   { name: "a crash before the last attempt", losses: 1, retries: 1, group: "g" },
   { name: "two crashes of a process with two groups", losses: 2, retries: 5, group: "other" },
 ];
 
-for (const { name, losses, retries, group, reason } of CASES) {
+for (const { name, losses, retries, group, outcome } of CASES) {
   Deno.test(`after ${name}, the lost jobs run one at a time, and others pass them`, async () => {
     await using bus = new MemoryBus();
     await using a = await awaitReady(bus.work("g", "a", { retries, backoffMs: [0, 0] }));
     const topic = group === "g" ? "a" : "b";
     await using b = await awaitReady(bus.work(group, topic, { retries, backoffMs: [0, 0] }));
     for (const lost of ["a", topic]) await bus.publish(lost, "lost");
-    for (let count = 0; count < losses; count++) await loseJobs([a, b], reason);
+    for (let count = 0; count < losses; count++) await loseJobs([a, b], outcome);
     const first = await takeJob(a);
     await bus.publish(topic, "sound", { priority: -1 });
     assert.equal((await takeJob(b)).text(), "sound");
@@ -53,6 +56,44 @@ Deno.test("a job waits for another only if both keep losing their workers", asyn
     }
   }
 });
+
+/** Returns the payloads of the first two jobs that a worker gets, once a job with the lowest priority waits, too. */
+async function takeTwoJobs(bus: RawBus): Promise<string[]> {
+  await bus.publish("a", "sound", { priority: -1 });
+  await using jobs = bus.work("g");
+  return [(await takeJob(jobs)).text(), (await takeJob(jobs)).text()];
+}
+
+for (const type of ["retry", "abandon"] as const) {
+  Deno.test(`a worker's ${type} with the words of a lost worker makes no suspect`, async () => {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", "a", { backoffMs: [0, 0] }));
+    for (let count = 0; count < 2; count++) await bus.publish("a", "failed");
+    for (let count = 0; count < 2; count++) await loseJobs([jobs, jobs], { type, reason: WORKER_LOST_REASON });
+    assert.deepEqual(await takeTwoJobs(bus), ["failed", "failed"]);
+  });
+}
+
+for (const hubCount of [1, 2]) {
+  Deno.test(`the jobs of a client that vanishes behind ${hubCount} hubs become suspects`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const bus = stack.use(new MemoryBus());
+    let hub = stack.use(await serveHub(bus, { port: 0 }));
+    const toAddress = ({ url }: typeof hub) => url.replace("http", "ws");
+    if (hubCount === 2) hub = stack.use(await serveHub(stack.use(new HubBus(toAddress(hub))), { port: 0 }));
+    await (await awaitReady(bus.work("g"))).return();
+    for (let count = 0; count < 2; count++) await bus.publish("a", "lost");
+    for (const failures of [1, 2]) {
+      const socket = new WebSocket(toAddress(hub));
+      const payload = { group: "g", jobs: 2, backoff: "0s..0s", grace: "0s" };
+      socket.onopen = () => socket.send(JSON.stringify({ type: "__work", payload }));
+      await until("two running jobs", async () => (await bus.groups.jobs("g", ["running"])).length === 2);
+      socket.close();
+      await until("two failures", async () => (await bus.groups.jobs("g")).every((job) => job.failures === failures));
+    }
+    assert.deepEqual(await takeTwoJobs(bus), ["lost", "sound"]);
+  });
+}
 
 Deno.test("the lost jobs of a hub's clients in different groups do not wait for each other", async () => {
   await using bus = new MemoryBus();
