@@ -11,8 +11,6 @@ import { system } from "../../platform/runtime/system.ts";
 import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { isLocked, isReadOnly, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { DatabaseInUseError, UnusableDatabaseError } from "../../platform/sqlite/unusable_database.ts";
-import { STEP as JOBS } from "./step_jobs.ts";
-import { STEP as KEYS } from "./step_keys.ts";
 
 /** The statements that turn the previous format into another. They use no constant, which a later format may change. */
 interface Step {
@@ -42,9 +40,30 @@ const STEPS: readonly Step[] = [
   },
   {
     format: 9,
-    shared: `${JOBS.shared}; ${KEYS.shared}`,
-    database: `${JOBS.database}; ${KEYS.database}`,
-    directory: `${JOBS.directory}; ${KEYS.directory}`,
+    shared: [
+      // The jobs of a batch share its output.
+      "ALTER TABLE attempts ADD COLUMN batch INTEGER",
+      "CREATE INDEX by_batch ON attempts (batch) WHERE batch NOT NULL",
+      `CREATE TABLE batches (number INTEGER PRIMARY KEY, name TEXT NOT NULL, key TEXT NOT NULL, skipped INTEGER NOT NULL,
+    text TEXT NOT NULL, UNIQUE (name, key)) STRICT`,
+      `CREATE TABLE batch_events (batch INTEGER, id TEXT, topic TEXT NOT NULL, PRIMARY KEY (batch, id))
+    STRICT, WITHOUT ROWID`,
+      `CREATE TRIGGER release_batch AFTER DELETE ON attempts
+    WHEN old.batch NOT NULL AND NOT EXISTS (SELECT 1 FROM attempts WHERE batch = old.batch)
+    BEGIN DELETE FROM batches WHERE number = old.batch; DELETE FROM batch_events WHERE batch = old.batch; END`,
+      // Two states of a job, which were only in the words of its reason, become columns.
+      "ALTER TABLE jobs ADD COLUMN restarts INTEGER NOT NULL DEFAULT 0",
+      "ALTER TABLE jobs ADD COLUMN lost INTEGER NOT NULL DEFAULT 0",
+      `UPDATE jobs SET restarts = 1, reason = '' WHERE state = 'cancelling'
+      AND reason = 'restarts once its worker has stopped it; if that hangs, kill the worker'`,
+      "UPDATE jobs SET lost = 1 WHERE reason = 'the worker vanished' OR reason GLOB 'the worker did not answer within*'",
+      // Each key has its own end, in place of one of two windows.
+      `CREATE TABLE old_keys AS SELECT * FROM keys; DROP TABLE keys;
+    CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, added INTEGER NOT NULL, expires INTEGER NOT NULL,
+    PRIMARY KEY (topic, name)) STRICT, WITHOUT ROWID;
+    INSERT INTO keys SELECT topic, name, id, added, added + iif(long, 345600000, 120000) FROM old_keys;
+    DROP TABLE old_keys; CREATE INDEX keys_by_expiry ON keys (expires)`,
+    ].join(";"),
   },
 ];
 
