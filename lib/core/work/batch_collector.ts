@@ -89,11 +89,11 @@ export class BatchCollector {
     this.#update();
   }
 
-  /** Begins each batch as soon as no further job is ready, until the result is disposed of. */
-  beginDrain(): Disposable {
+  /** Begins each batch as soon as no further job is ready, until the result is called. */
+  beginDrain(): () => void {
     this.#drainCount++;
     this.#scheduleUpdate();
-    return { [Symbol.dispose]: () => void this.#drainCount-- };
+    return () => void this.#drainCount--;
   }
 
   /** Updates once for all jobs that have arrived together. */

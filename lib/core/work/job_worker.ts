@@ -118,7 +118,11 @@ export class JobWorker {
    * @returns the number of dead jobs; `undefined` if the worker closes first
    */
   async drain(check: () => Promise<DrainStatus | undefined>): Promise<number | undefined> {
-    using _draining = this.#batches?.beginDrain();
+    const endDrain = this.#batches?.beginDrain();
+    return await this.#waitUntilDrained(check).finally(endDrain);
+  }
+
+  async #waitUntilDrained(check: () => Promise<DrainStatus | undefined>): Promise<number | undefined> {
     await this.ready;
     const { signal } = this.#closing;
     const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
