@@ -92,7 +92,7 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["token add tokens bob --sub color/#", "write 'color.>'"],
   ["events -t color* ./bus", "* is not a wildcard: a wildcard must be a whole segment"],
 
-  ["jobs status", "ACTION must be list, show, logs, cancel, retry, drop, pause, resume, remove-filter or delete"],
+  ["jobs status", "ACTION must be list, show, logs, wait, cancel, retry, drop, pause, resume, remove-filter or delete"],
   ["later rm ./bus 1", "ACTION must be list or cancel"],
   ["later cancel ./bus both", "several events have this key; add --topic or --author", 1],
   [

@@ -3,8 +3,16 @@
  *
  * @module
  */
+import { compileFilters } from "../../../core/filter/filter.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
-import { type JobDetails, type JobState, listGroupNames, type RawWorkGroups } from "../../../core/work/work.ts";
+import { quoteFilters } from "../../../core/work/group_filters.ts";
+import {
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  listGroupNames,
+  type RawWorkGroups,
+} from "../../../core/work/work.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { formatList } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
@@ -63,11 +71,23 @@ export class ChosenGroup {
     this.listCommand = `ollie jobs list -g ${name} ${address}`;
   }
 
-  /** Returns the ids of the jobs in some states. Reports on standard error if there are none. */
-  async listJobIds(states: readonly JobState[]): Promise<readonly string[]> {
+  /** Lists the jobs in some states. If there are filters, a job's topic must match one of them. */
+  async listJobs(states: readonly JobState[] | undefined, filters: readonly string[]): Promise<readonly JobStatus[]> {
     const jobs = await this.groups.jobs(this.name, states);
+    if (filters.length === 0) return jobs;
+    const matches = compileFilters(filters);
+    return jobs.filter(({ topic }) => matches(topic));
+  }
+
+  /** Returns the ids of the jobs that {@linkcode listJobs} finds. Reports on standard error if there are none. */
+  async listJobIds(states: readonly JobState[], filters: readonly string[]): Promise<readonly string[]> {
+    const jobs = await this.listJobs(states, filters);
     if (jobs.length === 0) {
-      logLine(COMMAND_NAME, `no job of ${this.name} is ${formatList(states, "or")}; see ${this.listCommand}`);
+      const matching = filters.length === 0 ? "" : ` that matches ${quoteFilters(filters)}`;
+      logLine(
+        COMMAND_NAME,
+        `no job of ${this.name}${matching} is ${formatList(states, "or")}; see ${this.listCommand}`,
+      );
     }
     return jobs.map(({ id }) => id);
   }

@@ -4,10 +4,12 @@
  * @module
  */
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
+import { checkFilter } from "../../../core/filter/filter.ts";
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import {
   type Attempt,
+  type DeadJobsOptions,
   JOB_STATES,
   type JobDetails,
   type JobState,
@@ -23,6 +25,7 @@ import { createFormatOptions, HELP_OPTION } from "../../options/args.ts";
 import { parseBusArgs, parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
+import { parseTimeout } from "../../options/quantity.ts";
 import { resolveBus } from "../../options/resolve_bus.ts";
 import { logLine } from "../../output/failure.ts";
 import { print, printResult } from "../../output/stdout.ts";
@@ -31,11 +34,13 @@ import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 import { chooseGroup, ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
 import { describeJob, formatGroupTable, formatJobJson, formatJobTable } from "./format.ts";
 import { createPreviewer } from "./previews.ts";
+import { waitForJobs } from "./wait.ts";
 
 const ACTIONS = {
   list: "list the jobs of a group, including finished ones",
   show: "print a job with its payload and attempts (default: the newest)",
   logs: "print the output of a job (default: the newest)",
+  wait: "wait until jobs have ended, and exit with status 1 unless all succeeded (default: all jobs)",
   cancel: "cancel a waiting or running job",
   retry: "retry a job now, or restart a running one (default: all dead jobs)",
   drop: "discard a job, but keep its event (default: all dead jobs)",
@@ -70,7 +75,12 @@ const FORMAT_OPTIONS = createFormatOptions("an object for each group or job, on 
 
 const options = {
   group: { short: "g", value: "GROUP", help: "select the work group (default: the only one)" },
-  event: { short: "e", value: "FILTER", help: "with remove-filter, remove FILTER" },
+  event: {
+    short: "e",
+    value: "FILTER",
+    many: true,
+    help: "with list, retry, cancel or drop, select only the jobs that match FILTER; with remove-filter, remove it",
+  },
   state: {
     short: "s",
     value: "STATE",
@@ -79,6 +89,7 @@ const options = {
     help: "select the jobs in STATE; use it instead of IDs. Can be repeated",
   },
   follow: { short: "f", help: "with logs, keep printing until the job ends; -f json and -f text mean --format" },
+  timeout: { short: "W", value: "DURATION", help: "with wait, exit with status 124 after DURATION" },
   watch: { short: "w", help: "keep the table up to date, until Ctrl-C" },
   ...FORMAT_OPTIONS,
   // `-f` follows, as in `tail -f`, unless a format is next.
@@ -99,6 +110,8 @@ export const command: Command = {
 --state. Without an ACTION, list the work groups and their filters. With only -g, list that group's waiting, running,
 retrying and dead jobs.
 
+Without IDs, wait counts each dead, cancelled or expired job of the group as a failure, until you retry or drop it.
+
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
 of an attempt's output. NATS keeps no attempts and no output.`,
   options,
@@ -107,7 +120,9 @@ of an attempt's output. NATS keeps no attempts and no output.`,
     ["ollie jobs list -g resize /tmp/a", "list the jobs of a group, with their ids"],
     ["ollie jobs logs -f -g resize /tmp/a", "follow the output of the newest job"],
     ["ollie jobs show --state dead -g resize /tmp/a", "print each dead job with its payload and attempts"],
+    ["ollie jobs wait -g resize -W 1h /tmp/a", "wait until the group has no job left, for an hour at most"],
     ["ollie jobs retry -g resize /tmp/a", "try all dead jobs again"],
+    ["ollie jobs drop -g resize -e 'video.>' /tmp/a", "discard the dead jobs of these events"],
     ["ollie jobs cancel --state waiting -g resize /tmp/a", "cancel all jobs that wait for a worker"],
     ["ollie jobs remove-filter -g resize -e 'video.>' /tmp/a", "make no more jobs of these events"],
   ],
@@ -124,7 +139,9 @@ export async function run(args: readonly string[]): Promise<number> {
   checkIds(values, action, operand ?? "BUS", ids);
   const address = parseBusOperand(operand);
   checkOptions(values, action);
-  const resolved = await resolveBus(address, backendFlags, { isOneShot: !values.watch && !values.follow });
+  const timeoutMs = values.timeout === undefined ? Infinity : parseTimeout(values.timeout, "--timeout");
+  const isOneShot = !values.watch && !values.follow && action !== "wait";
+  const resolved = await resolveBus(address, backendFlags, { isOneShot });
   await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
   requireBus(resolved.location);
@@ -133,37 +150,44 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new BusError("unsupported", `cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
   }
   const states = JOB_STATES.filter((state) => values.state.includes(state));
-  if (action === undefined && values.group === undefined && states.length === 0) {
+  const filters = values.event;
+  if (action === undefined && values.group === undefined && states.length === 0 && filters.length === 0) {
     return await printRows(() => groups.list(), formatGroupTable, values);
   }
-  const name = values.group ?? await chooseGroup(groups, address, action ?? "list", ids);
-  const group = new ChosenGroup(groups, name, address);
+  const findGroup = async () =>
+    new ChosenGroup(groups, values.group ?? await chooseGroup(groups, address, action ?? "list", ids), address);
+  if (action === "wait") return await waitForJobs(findGroup, { ids, timeoutMs, later: bus.later });
+  const group = await findGroup();
+  const { name } = group;
   if (action === undefined || action === "list") {
     const listedStates = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
-    const listJobs = () => groups.jobs(name, listedStates);
+    const listJobs = () => group.listJobs(listedStates, filters);
     if (values.json || !Deno.stdout.isTerminal()) return await printRows(listJobs, formatJobTable, values);
     // The screen has the end of a printed table, and the start of a watched one.
     const addPreviews = createPreviewer(groups, name, values.watch ? "oldest" : "newest");
     return await printRows(() => listJobs().then(addPreviews), formatJobTable, values);
   }
-  if (action === "remove-filter") return await removeFilter(groups, name, values.event ?? "");
+  if (action === "remove-filter") return await removeFilter(groups, name, filters[0]);
   if (isGroupAction(action)) return await changeGroup(groups, action, name);
-  const selectedIds = states.length > 0
-    ? await group.listJobIds(states)
+  // A filter only narrows the jobs that the action would change without it.
+  const deadOnly = filters.length > 0 && states.length === 0;
+  const selectedIds = states.length > 0 || deadOnly
+    ? await group.listJobIds(deadOnly ? ["dead"] : states, filters)
     : ids.length > 0
     ? [...new Set(ids)]
     : undefined;
   if (action === "show") return await printJobs(group, selectedIds ?? [await group.findNewestJobId()], values.json);
   if (action === "logs") return await printLogs(group, selectedIds ?? [await group.findNewestJobId()], values.follow);
   // A worker may take a job after it was listed as retrying.
-  return await changeJobs(group, action, selectedIds, { restart: ids.length > 0 || states.includes("running") });
+  const restart = ids.length > 0 || states.includes("running");
+  return await changeJobs(group, action, selectedIds, { restart, deadOnly });
 }
 
 function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "remove-filter" | "delete" {
   return action === "pause" || action === "resume" || action === "remove-filter" || action === "delete";
 }
 
-function checkIds({ state }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {
+function checkIds({ state, event }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {
   if (ids.length === 0) {
     if (action !== "cancel" || state.length > 0) return;
     throw new UsageError(
@@ -182,15 +206,21 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
     throw new UsageError(`${unexpected}: ${action} is for a whole group, which -g names; use ${jobAction} for a job`);
   }
   if (state.length > 0) throw new UsageError(`${unexpected}: name the jobs by either --state or their ids`);
+  if (event.length > 0) throw new UsageError(`${unexpected}: name the jobs by either --event or their ids`);
 }
 
-function checkOptions({ group, event, state, follow, watch, json }: Values, action: Action | undefined): void {
+function checkOptions({ group, event, state, follow, timeout, watch, json }: Values, action: Action | undefined): void {
   const isList = action === undefined || action === "list";
   if (action === "delete" && group === undefined) throw new UsageError("name the work group: delete -g GROUP");
-  if (action === "remove-filter" && event === undefined) {
-    throw new UsageError("name the filter: remove-filter -e FILTER");
+  if (action === "remove-filter" && event.length !== 1) {
+    throw new UsageError("name one filter: remove-filter -e FILTER");
   }
-  if (action !== "remove-filter" && event !== undefined) throw new UsageError("--event goes with remove-filter");
+  if (event.length > 0 && !isList && action !== "remove-filter" && !Object.hasOwn(CHANGE_LABELS, action)) {
+    throw new UsageError("--event goes with list, retry, cancel, drop and remove-filter");
+  }
+  for (const filter of event) checkFilter(filter);
+  if (timeout !== undefined && action !== "wait") throw new UsageError("--timeout goes with wait");
+  if (state.length > 0 && action === "wait") throw new UsageError("wait takes ids, or a whole group: omit --state");
   if (state.length > 0 && isGroupAction(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
   if (follow && action !== "logs") {
     throw new UsageError("--follow goes with logs; to keep a table up to date, use --watch");
@@ -252,7 +282,7 @@ async function changeJobs(
   { groups, name, listCommand }: ChosenGroup,
   action: keyof typeof CHANGE_LABELS,
   ids: readonly string[] | undefined,
-  options: RetryJobsOptions,
+  options: RetryJobsOptions & DeadJobsOptions,
 ): Promise<number> {
   const count = action === "cancel" ? await groups.cancel(name, ids ?? []) : await groups[action](name, ids, options);
   await printResult(`${CHANGE_LABELS[action]}: ${count}\n`);
