@@ -35,6 +35,8 @@ def before_call(_context, case, _kwargs):
         end_stream(case.query)
     elif operation == "getLastEvent" and "wait" in str(case.headers.get("Prefer")):
         case.headers["Prefer"] = "wait=0"
+    elif operation == "request":
+        case.path_parameters["topic"] = "echo"
     elif operation == "takeJob":
         offer_job(case)
     elif case.path_parameters.get("group") == "resize":

@@ -3,7 +3,10 @@
  * the document. They are the same in each run. `FUZZ_EXAMPLES=200` sends so many random ones for each operation.
  */
 import assert from "node:assert/strict";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { reply } from "../../../lib/core/bus/request.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
+import { awaitReady } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const TOKEN = "a-token-that-allows-everything";
@@ -29,6 +32,10 @@ Deno.test("Schemathesis finds no server error, and no response outside the docum
     assert.equal(response.status, 200, await response.text());
   }
 
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  const requests = await awaitReady(bus.subscribe("echo"));
+  const answering = Array.fromAsync(requests, (request) => reply(bus, request, request.payload));
+
   const examples = Deno.env.get("FUZZ_EXAMPLES");
   const { success, stdout, stderr } = await new Deno.Command("schemathesis", {
     args: [
@@ -45,6 +52,8 @@ Deno.test("Schemathesis finds no server error, and no response outside the docum
     cwd: directory.path,
     env: { HUB: url, TOKEN, SCHEMATHESIS_HOOKS: `${import.meta.dirname}/hooks.py`, PYTHONDONTWRITEBYTECODE: "1" },
   }).output();
+  await requests.return();
+  await answering;
   const report = await new Blob([stdout, stderr]).text();
   assert(success, report);
   assert.match(report, /Selected: (\d+)\/\1\s+Tested: \1\b/);

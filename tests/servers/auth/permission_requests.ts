@@ -41,6 +41,11 @@ async function readReply(responding: Promise<Response>): Promise<Reply> {
   return { answer, text };
 }
 
+/** Leaves the change of the token to the caller. */
+export function sendRequest(scene: Scene, request: string): Promise<Reply> {
+  return readReply(startRequest(scene, request));
+}
+
 /** Changes the token while the verifier checks it. */
 export function sendDuringLogin(scene: Scene, request: string): Promise<Reply> {
   scene.onLogin = scene.interrupt;

@@ -66,6 +66,7 @@ export const HTTP_CALLS: Readonly<Record<string, readonly HttpCall[]>> = {
 
   publish: toCalls("/pub/mail:new", "/pub/remind:new?due=1d"),
   publishEvents: [{ path: "/pub", body: BATCH, type: "application/x-ndjson", label: "/pub, 1,000 events" }],
+  request: toCalls("/request/mail:new?timeout=1"),
   checkWebhook: toCalls("/pub/mail:new?token=any"),
   subscribe: toCalls("/sub/order.>?replay=latest&until=now", "/sub/mail:*?replay=all&until=now"),
   subscribeMany: STARTS.flatMap((start) => withFilters(`/sub?${start.join("=")}&until=now`, "topic")),

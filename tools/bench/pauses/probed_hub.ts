@@ -37,7 +37,8 @@ export class ProbedHub implements AsyncDisposable {
   async request(token: string, method: string, path: string, init?: RequestInit): Promise<Response> {
     const headers = { authorization: `Bearer ${token}`, ...init?.headers };
     const response = await fetch(this.url + path, { ...init, method, headers });
-    if (response.ok) return response;
+    // No worker answers a request.
+    if (response.ok || (response.status === 504 && path.startsWith("/request/"))) return response;
     throw new Error(`cannot ${method} ${path.slice(0, 100)}: ${await response.text()}`);
   }
 

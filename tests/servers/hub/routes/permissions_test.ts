@@ -1,5 +1,6 @@
 /** Who may use each HTTP operation of a hub. `permission_table.ts` explains the columns and the cells. */
 import assert from "node:assert/strict";
+import { reply } from "../../../../lib/core/bus/request.ts";
 import { ALL_PERMISSIONS } from "../../../../lib/servers/auth/access.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import {
@@ -9,14 +10,39 @@ import {
   sendDuringLogin,
   sendDuringRead,
   sendDuringSecondCheck,
+  sendRequest,
   sendWithSlowBody,
 } from "../../auth/permission_requests.ts";
-import { GROUP, listFullRows, ONLY_GROUP, ONLY_TOPICS, type Section, testTable } from "../../auth/permission_table.ts";
+import {
+  GROUP,
+  listFullRows,
+  ONLY_GROUP,
+  ONLY_TOPICS,
+  SECRET,
+  type Section,
+  testTable,
+} from "../../auth/permission_table.ts";
+import { awaitReady } from "../../../support/reading.ts";
 import { LocalHub } from "../local_hub.ts";
 import { fetchOperations } from "./operations.ts";
 
 const ALL_TOPICS = { filters: { subscribe: [">"] } };
 const ANNOUNCEMENT = { topic: "ollie.job.g.done", ann: ALL_TOPICS, bob: { subscribe: ["ollie.job.g.done"] } };
+
+/** Sends a request, and answers it once it is published. Without `send`, the token changes before the answer. */
+function sendAndAnswer(send?: Section["send"]): Section["send"] {
+  return async (scene, request) => {
+    const requests = scene.use(await awaitReady(scene.bus.subscribe(scene.values.topic)));
+    const answering = Array.fromAsync(requests, async (event) => {
+      if (send === undefined) await scene.interrupt();
+      await reply(scene.bus, event, SECRET);
+    });
+    const response = await (send ?? sendRequest)(scene, request);
+    await requests.return();
+    await answering;
+    return response;
+  };
+}
 
 // request | no token | other user | revoked | narrowed | right token
 const SECTIONS: Section[] = [{
@@ -67,6 +93,16 @@ const SECTIONS: Section[] = [{
     POST /pub ce-type:{topic}                                                 | 401 | 403 | 401 | 403 | 200 published
     POST /pub content-type:application/jsonl < {"topic":"news","payload":"x"} | 401 | 403 | 401 | 403 | 200 published`,
 }, {
+  name: "while the body arrives",
+  send: sendAndAnswer(sendWithSlowBody),
+  rows: `POST /request/{topic} | 401 | 403 | 401 | 403 | 200 shows published`,
+}, {
+  // The answer is in the client's inbox, which each valid token may read.
+  name: "while the request waits for its answer",
+  send: sendAndAnswer(),
+  ann: { publish: ["news"] },
+  rows: `POST /request/{topic} | 401 | 403 | 401 published | 200 shows published | 200 shows published`,
+}, {
   name: "once more after its check at the end of the body",
   send: sendDuringSecondCheck,
   bob: ONLY_GROUP,
@@ -81,6 +117,7 @@ const SECTIONS: Section[] = [{
   has: ["lease"],
   rows: `
     POST /pub/{topic} content-encoding:br < x            | - | 403 | - | - | 415
+    POST /request/{topic} content-encoding:br < x        | - | 403 | - | - | 415
     POST /work/{group}/drop content-encoding:br < x      | - | 403 | - | - | 415
     POST /work/{group}/{job}/log content-encoding:br < x | - | 403 | - | - | 415
     POST /work/{group}?format=cloudevents&payload=base64 | - | 403 | - | - | 400

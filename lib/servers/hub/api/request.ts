@@ -1,0 +1,55 @@
+/**
+ * The operation that publishes a request and responds with its answer.
+ *
+ * @module
+ */
+import { BODY_ERRORS, BUS_ERRORS, EVENT_RESPONSE, MAX_WAIT_SECONDS, PUBLISH } from "./events.ts";
+import type { Operation } from "./operation.ts";
+import { BINARY_CONTENT, createSecondsParameter, describe } from "./schemas.ts";
+import * as v from "./valibot.ts";
+
+const ANSWER = {
+  description: "The payload of the first answer, to the byte, with the headers that it was published with.",
+  headers: EVENT_RESPONSE.headers,
+};
+
+const { "application/json": JSON_SCHEMA, "text/plain": TEXT_SCHEMA } = PUBLISH.body.content;
+
+/** `POST /request/TOPIC`. */
+export const REQUEST = {
+  operationId: "request",
+  method: "POST",
+  path: "/request/:topic{.*}",
+  tag: "events",
+  summary: "Publish a request, and wait for its answer",
+  description: "A worker with `--reply` answers. The client needs only the permission to publish on the topic. The " +
+    "event keeps the same headers as with `POST /pub/{topic}`. A waiting request counts as a connection, towards the " +
+    "limits of the hub and of its user. A repeated request runs again.",
+  params: PUBLISH.params,
+  query: v.strictObject({
+    timeout: v.optional(
+      describe(
+        createSecondsParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
+        "How long to wait for the answer, in seconds. After that, the request expires, and no worker begins it.",
+      ),
+      30,
+    ),
+  }),
+  body: {
+    description: "The payload, to the byte and of any type. The hub decodes `Content-Encoding: gzip`.",
+    content: { ...BINARY_CONTENT, "application/json": JSON_SCHEMA, "text/plain": TEXT_SCHEMA },
+  },
+  responses: { 200: { ...ANSWER, content: { "*/*": undefined } } },
+  errors: {
+    ...BUS_ERRORS,
+    ...BODY_ERRORS,
+    410: "The answer was removed before the hub read it.",
+    415: "The `Content-Encoding` is not `gzip`.",
+    502: "The answer is an error, such as that of a command that has failed.",
+    504: "No answer has come in time.",
+  },
+  plain: {
+    body: { description: "The payload.", content: BINARY_CONTENT },
+    responses: { 200: { ...ANSWER, content: BINARY_CONTENT } },
+  },
+} satisfies Operation;
