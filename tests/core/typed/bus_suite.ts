@@ -264,7 +264,7 @@ export function testTypedBus(route: Route): void {
     const publish = (options: unknown) => Reflect.apply(bus.publish, bus, ["n", 1, options]);
     const calls: [() => unknown, RegExp][] = [
       [() => publish({ delay: 60_000 }), /the option delay is unknown; did you mean delayMs\?/],
-      [() => publish({ jobId: "7" }), /the option jobId is unknown; the options are key, delayMs, /],
+      [() => publish({ jobId: "7" }), /the option jobId is unknown; the options are key, keyForMs, /],
       [() => publish("text"), /its options are not an object; an id belongs in the name/],
       [() => publish({ delayMs: "1h" }), /delayMs takes a number of milliseconds from 0.*, not "1h"/],
       [() => publish({ due: new Date(NaN) }), /due takes a valid Date/],
