@@ -4,6 +4,7 @@
  */
 import { benchAged } from "./aged.ts";
 import { benchApplication } from "./application/mod.ts";
+import { benchBatches } from "./batches.ts";
 import { benchDashboard } from "./dashboard.ts";
 import { benchDashboardReads } from "./dashboard_reads.ts";
 import { benchDirectory } from "./directory.ts";
@@ -39,6 +40,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   retention: benchRetention,
   home: benchHome,
   work: benchWork,
+  batches: benchBatches,
   filters: benchFilters,
   ninep: benchNinep,
   hub: benchHub,

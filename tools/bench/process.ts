@@ -7,11 +7,21 @@ const CLOCK_TICK_MS = 10;
 
 /** Returns the CPU time of all threads of a process in milliseconds, its own and the kernel's on its behalf. */
 export function readCpuMs(pid: number): number {
+  return sumTicksMs(pid, 11);
+}
+
+/** Returns the CPU time of this process's children that have exited, and of theirs, in milliseconds. */
+export function readChildrenCpuMs(): number {
+  return sumTicksMs(Deno.pid, 13);
+}
+
+/** Adds a field of a process's status to the next one, which has the kernel's share. */
+function sumTicksMs(pid: number, field: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The second field is the program's name in parentheses, which may contain any character. So count the fields after
   // it.
   const fields = status.slice(status.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
+  return (Number(fields[field]) + Number(fields[field + 1])) * CLOCK_TICK_MS;
 }
 
 /** Returns the CPU time of the current threads of a process in milliseconds, finer than a tick. */

@@ -20,10 +20,10 @@ export interface Bursts {
 }
 
 /** Publishes a number of events to a bus, as fast as it can. */
-export async function fillBus(address: string, count: number): Promise<void> {
+export async function fillBus(address: string, count: number, payload: string = LINE): Promise<void> {
   await using bus = await openRawBus(address);
   for (let remaining = count; remaining > 0; remaining -= 100) {
-    await Promise.all(Array.from({ length: Math.min(remaining, 100) }, () => bus.publish(TOPIC, LINE)));
+    await Promise.all(Array.from({ length: Math.min(remaining, 100) }, () => bus.publish(TOPIC, payload)));
   }
 }
 

@@ -1,8 +1,11 @@
-/** Lets a BullMQ worker run empty jobs. Prints the jobs a second. Arguments: the packages, the port, the number of jobs, and how many at a time. */
+/**
+ * Lets a BullMQ worker run empty jobs. Prints the jobs a second. Arguments: the packages, the port, the number of jobs,
+ * how many at a time, and optionally the bytes of a payload.
+ */
 import { createRequire } from "node:module";
 import process from "node:process";
 
-const [packages, port, count, concurrency] = process.argv.slice(2);
+const [packages, port, count, concurrency, bytes] = process.argv.slice(2);
 const require = createRequire(`${packages}/`);
 const { Queue, Worker } = require("bullmq");
 const Redis = require("ioredis");
@@ -11,7 +14,11 @@ await new Redis(connection).config("SET", "appendfsync", "always");
 const name = crypto.randomUUID();
 // Ollie keeps the last thousand jobs, too.
 const opts = { removeOnComplete: 1000 };
-await new Queue(name, { connection }).addBulk(Array.from({ length: count }, (_, data) => ({ name, data, opts })));
+const queue = new Queue(name, { connection });
+const toJob = (_, number) => ({ name, data: bytes ? "x".repeat(bytes) : number, opts });
+for (let left = Number(count); left > 0; left -= 5000) {
+  await queue.addBulk(Array.from({ length: Math.min(left, 5000) }, toJob));
+}
 
 const worker = new Worker(name, async () => {}, { connection, concurrency: Number(concurrency), autorun: false });
 await worker.waitUntilReady();
