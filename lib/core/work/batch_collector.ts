@@ -51,7 +51,10 @@ export function checkBatchLimits(group: string, { size }: BatchLimits, concurren
 /** Passes a batch to its worker for each call of {@linkcode addSlot}. */
 export class BatchCollector {
   readonly #jobs: Jobs;
-  /** The same jobs, unless a custom backend has its own class. A batch that is not full then always waits. */
+  /**
+   * The worker's jobs as a `WorkerJobs`, which reports when no job is ready and can withdraw its demand. It is
+   * `undefined` for a custom backend with another class, where each partial batch waits for its whole time.
+   */
   readonly #source: WorkerJobs | undefined;
   readonly #limits: BatchLimits;
   readonly #receiver: BatchReceiver;
