@@ -27,7 +27,7 @@ const SHAPES: readonly Shape[] = [
 
 const BATCH_SIZE = 500;
 
-/** Number of rows that get a command each. The cost of a row does not depend on it. */
+/** Number of rows that get a command each, as in one shape of each size. The cost of a row does not depend on it. */
 const SINGLE_ROWS = 2000;
 
 const BULLMQ_CONCURRENCIES = [64, 256, 1024];
@@ -36,7 +36,9 @@ const SAMPLE_INTERVAL_MS = 50;
 /** Runs all benchmarks of batches. */
 export async function benchBatches(scratch: string): Promise<Row[]> {
   const rows: Row[] = [];
-  for (const [index, shape] of SHAPES.entries()) rows.push(...await compareWithCommands(`${scratch}/${index}`, shape));
+  for (const [bytes, shapes] of Map.groupBy(SHAPES, ({ bytes }) => bytes)) {
+    rows.push(...await compareWithCommands(`${scratch}/${bytes}`, shapes));
+  }
   return [...rows, ...await compareWithBullMq(scratch)];
 }
 
@@ -44,18 +46,20 @@ function describeShape({ count, bytes }: Shape): string {
   return `${formatThousands(count)} rows of ${formatThousands(bytes)} bytes`;
 }
 
-async function compareWithCommands(path: string, shape: Shape): Promise<Row[]> {
-  const [batched, single] = [`sqlite:${path}-batched.db`, `sqlite:${path}-single.db`];
-  await fillBus(batched, shape.count, "x".repeat(shape.bytes));
-  await fillBus(single, SINGLE_ROWS, "x".repeat(shape.bytes));
+/** Measures shapes whose rows have one size. */
+async function compareWithCommands(path: string, shapes: readonly Shape[]): Promise<Row[]> {
+  const payload = "x".repeat(shapes[0].bytes);
+  const toBus = (count: number) => `sqlite:${path}-${count}.db`;
+  for (const { count } of shapes) await fillBus(toBus(count), count, payload);
   const rows: Row[] = [];
   for (const usesHub of [false, true]) {
-    const { cpuMs, memoryMb } = await drain(batched, usesHub, "--batch", `${BATCH_SIZE}`);
-    const singleUs = 1000 * (await drain(single, usesHub)).cpuMs / SINGLE_ROWS;
-    const label = `${describeShape(shape)}, ${usesHub ? "through a hub" : "on SQLite"}`;
-    const baseline = ["a command each", singleUs] as const;
-    rows.push({ label: `${label}: CPU for a row`, unit: "µs", value: 1000 * cpuMs / shape.count, baseline });
-    if (!usesHub) rows.push({ label: `${label}: peak memory`, unit: "MB", value: memoryMb });
+    const baseline = ["a command each", 1000 * (await drain(toBus(SINGLE_ROWS), usesHub)).cpuMs / SINGLE_ROWS] as const;
+    for (const shape of shapes) {
+      const { cpuMs, memoryMb } = await drain(toBus(shape.count), usesHub, "--batch", `${BATCH_SIZE}`);
+      const label = `${describeShape(shape)}, ${usesHub ? "through a hub" : "on SQLite"}`;
+      rows.push({ label: `${label}: CPU for a row`, unit: "µs", value: 1000 * cpuMs / shape.count, baseline });
+      if (!usesHub) rows.push({ label: `${label}: peak memory`, unit: "MB", value: memoryMb });
+    }
   }
   return rows;
 }

@@ -20,6 +20,8 @@ const options = { concurrency: Number(concurrency) };
 const worker = batchSize
   ? bus.workInBatches("bench", "job", handle, { ...options, batchSize: Number(batchSize) })
   : bus.work("bench", "job", handle, options);
+// Without a drain, the last batch would wait for more jobs.
+if (batchSize) worker.drain().catch(() => {});
 await lastJob;
 // This waits until the end of each job is on the disk.
 await worker.close();
