@@ -48,7 +48,7 @@ Deno.test("a key lasts for its time through each interface", async () => {
   };
   await post("/pub/query", { "idempotency-key": "k" }, "1");
   await assertLasts30Days(served.path, "query");
-  const lines = '{"topic":"batch","payload":1,"key":"k"}\n{"topic":"plain","payload":1}';
+  const lines = '{"topic":"batch","payload":1,"key":"k"}';
   await post("/pub", { "content-type": "application/x-ndjson" }, lines);
   await assertLasts30Days(served.path, "batch");
 });
@@ -66,17 +66,23 @@ Deno.test("a lasting key survives a prune and a move to SQLite", async () => {
   await assertLasts30Days(to, "moved", "new");
 });
 
-Deno.test("pub --json --key-for applies to each line with an idempotency key and no time of its own", async () => {
+Deno.test("pub --json --key-for applies to each line without a time of its own", async () => {
   using directory = temporaryDirectory();
   const lines = [
     { topic: "default", key: "k" },
     { topic: "own", key: "k", key_for: "1h" },
-    { topic: "plain" },
-    { topic: "delayed", key: "k", due: "1h" },
   ].map((fields) => JSON.stringify({ ...fields, payload: 1 }));
   await succeed(["pub", "--json", "--key-for", "30d", directory.path], lines.join("\n"));
   assert.equal(await isKnownAfter(1, directory.path, "own"), false);
   await assertLasts30Days(directory.path, "default");
+});
+
+Deno.test("pub --json --key-for refuses a line without a key, which each run would publish again", async () => {
+  using directory = temporaryDirectory();
+  const stdin = '{"topic":"row","payload":1}';
+  const { code, stderr } = await callOllie(["pub", "--json", "--key-for", "30d", directory.path], { stdin });
+  assert.notEqual(code, 0);
+  assert.match(stderr, /line 1.*key/);
 });
 
 Deno.test("pub refuses --key-for without a key, with a schedule, and beyond its maximum", async () => {

@@ -11,7 +11,6 @@ import { isRecord } from "../../../platform/runtime/options.ts";
 import { readText } from "../../event/charset.ts";
 import type { SeriesEvent } from "./batch.ts";
 import { type EventOptions, parseEventContent, parseEventOptions, type RefuseField } from "./fields.ts";
-import { isScheduled } from "./options.ts";
 
 /** A line is not an event. The message says why. */
 export class EventLineError extends Error {
@@ -33,7 +32,7 @@ export interface EventLineOptions {
   readonly isCopy?: CopyTest;
   /** Whether a line with an `id` becomes a new event, without its time. `@default {false}` */
   readonly republishes?: boolean;
-  /** The options and headers that apply where the line has none. `keyForMs` applies only to an idempotency key. */
+  /** The options and headers that apply where the line has none. */
   readonly defaults?: EventOptions;
 }
 
@@ -87,9 +86,6 @@ export function parseEventLine(
   );
   const event = { topic, payload: content.payload, ...defaults, ...options };
   if (content.headers !== undefined) event.headers = content.headers;
-  if (defaults?.keyForMs !== undefined && (event.key === undefined || isScheduled(event))) {
-    event.keyForMs = options.keyForMs;
-  }
   return options.time !== undefined && id !== null && isCopy(id, event) ? { ...event, copy: true } : event;
 }
 
