@@ -69,7 +69,7 @@ export const MISSING_FEATURES = {
   sync: { name: "control over syncs", reason: "NATS decides by its own configuration when it writes to its disk" },
   longKeys: {
     name: "keys that last for days",
-    usage: "pub --key-for",
+    usage: "pub --key-for 30d",
     reason: "NATS remembers a key only for the duplicate window of the stream, two minutes by default",
   },
   cronDays: {

@@ -8,7 +8,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS, programTime, realTime } from "../../platform/time/clock.ts";
 import { MAX_PAYLOAD_BYTES } from "../event/limits.ts";
 import type { RawJob } from "./job.ts";
-import { type Jobs, MAX_WORKER_JOBS } from "./work.ts";
+import { type Jobs, MAX_WORKER_JOBS, type WorkerSettings } from "./work.ts";
 import { WorkerJobs } from "./worker_jobs.ts";
 
 /** Default time for which the first job of a batch waits for others, in milliseconds. */
@@ -33,6 +33,8 @@ export interface BatchReceiver {
   /** Aborted when the worker begins to close. It then receives each job at once, so that it can release it. */
   readonly closing: AbortSignal;
   onBatch(jobs: readonly RawJob[]): void;
+  /** Takes a job that must run alone, while no slot is free. */
+  onSurplus(job: RawJob): void;
   /** Called when the worker was cancelled. */
   onEnd(): void;
   onError(error: unknown): void;
@@ -48,6 +50,15 @@ export function checkBatchLimits(group: string, { size }: BatchLimits, concurren
   );
 }
 
+/**
+ * Returns the settings with which a worker of batches joins its group. A kill costs each of its jobs an attempt, also
+ * those that only waited. So the group must allow a second attempt, which runs alone. The worker still applies the
+ * user's `retries` to the failures that it sees.
+ */
+export function toBatchSettings<Settings extends WorkerSettings>(settings: Settings): Settings {
+  return settings.retries === 0 ? { ...settings, retries: 1 } : settings;
+}
+
 /** Passes a batch to its worker for each call of {@linkcode addSlot}. */
 export class BatchCollector {
   readonly #jobs: Jobs;
@@ -59,13 +70,13 @@ export class BatchCollector {
   readonly #limits: BatchLimits;
   readonly #receiver: BatchReceiver;
   readonly #collected: RawJob[] = [];
-  /** The jobs that have failed before. Each runs alone, since it would probably fail a batch or kill its worker. */
-  readonly #suspects: RawJob[] = [];
   #collectedBytes = 0;
   /** The largest payload since the last batch began; `undefined` before the first job. */
   #largestBytes: number | undefined;
   #freeSlots = 0;
   #requestedCount = 0;
+  /** Number of jobs that may be asked for at once. It grows while they can join a batch. */
+  #window = 1;
   #withdrawalCount = 0;
   #drainCount = 0;
   #cancelWait: (() => void) | undefined;
@@ -83,7 +94,7 @@ export class BatchCollector {
 
   /** Whether jobs wait for their batch. */
   get hasJobs(): boolean {
-    return this.#collected.length + this.#suspects.length > 0;
+    return this.#collected.length > 0;
   }
 
   /** Asks for one more batch. */
@@ -111,13 +122,14 @@ export class BatchCollector {
 
   #update(): void {
     const { closing } = this.#receiver;
-    while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && (this.#isDue() || this.#suspects.length > 0)) {
-      this.#freeSlots--;
-      const isDue = this.#collected.length > 0 && (closing.aborted || this.#isDue());
-      this.#receiver.onBatch(isDue ? this.#takeBatch() : this.#suspects.splice(0, 1));
-    }
+    while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && this.#isDue()) this.#begin(this.#takeBatch());
     if (this.#freeSlots > 0 && !closing.aborted) this.#requestJobs();
     else this.#withdrawRequests();
+  }
+
+  #begin(jobs: readonly RawJob[]): void {
+    this.#freeSlots--;
+    this.#receiver.onBatch(jobs);
   }
 
   #isDue(): boolean {
@@ -157,7 +169,7 @@ export class BatchCollector {
     const count = Math.min(
       this.#limits.size - this.#collected.length,
       Math.ceil(roomInBytes / (this.#largestBytes ?? roomInBytes)),
-      MAX_REQUESTED_JOBS,
+      this.#window,
     );
     const withdrawals = this.#withdrawalCount;
     for (; this.#requestedCount < count; this.#requestedCount++) {
@@ -180,8 +192,13 @@ export class BatchCollector {
     this.#requestedCount--;
     this.#largestBytes = Math.max(this.#largestBytes ?? 0, job.payload.length);
     if (job.attempt > 1) {
-      this.#suspects.push(job);
+      // A job that has failed runs alone, since it would probably fail a batch or kill its worker. It must not wait
+      // here, where no other worker can take it and a kill would cost it an attempt.
+      this.#window = 1;
+      if (this.#freeSlots > 0) this.#begin([job]);
+      else this.#receiver.onSurplus(job);
     } else {
+      this.#window = Math.min(this.#window + 1, MAX_REQUESTED_JOBS);
       this.#collected.push(job);
       this.#collectedBytes += job.payload.length;
       this.#cancelWait ??= programTime.startTimeout(() => {

@@ -186,6 +186,7 @@ export class RawJob extends RawEvent {
   #batch: string | undefined;
   /** Set while a log flush is scheduled or in flight. */
   #logTimer: Timer | undefined;
+  #mayRetry = true;
 
   /** Creates a job. A custom backend calls this to deliver one. */
   constructor(event: EventParts, owner: JobOwner) {
@@ -283,6 +284,11 @@ export class RawJob extends RawEvent {
     return new RawJob({ id, time, topic, payload: EMPTY_PAYLOAD }, this.#owner);
   }
 
+  /** Makes this attempt the last one, whatever the group allows: the answer `retry` then counts as `fail`. */
+  forbidRetry(): void {
+    this.#mayRetry = false;
+  }
+
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
     if (output.batch !== this.#pendingOutput.batch) this.#flush();
@@ -326,6 +332,7 @@ export class RawJob extends RawEvent {
 
   /** Gives one answer. Repeating it has no effect. If the group could not record it, the worker can answer again. */
   #answer(answer: JobAnswer): Promise<void> {
+    if (answer.type === "retry" && !this.#mayRetry) answer = { type: "fail", reason: answer.reason };
     if (this.#answered !== undefined) {
       if (this.#answered.answer.type === answer.type) return this.#answered.recorded;
       const reason = `its answer was "${this.#answered.answer.type}"`;

@@ -82,6 +82,7 @@ export class JobWorker {
     this.#batches = batch && new BatchCollector(jobs, batch, {
       closing: this.#closing.signal,
       onBatch: (jobs) => this.#track(jobs.length, this.#answerBatch(jobs, batch)),
+      onSurplus: (job) => this.#track(0, this.#recordAnswer(job, RELEASE)),
       onEnd: this.#stop,
       onError: (error) => this.#fail(error),
     });
@@ -187,6 +188,8 @@ export class JobWorker {
 
   /** Runs a batch. If that fails, it runs each job alone in the same attempt, so that only the bad ones fail. */
   async #answerBatch(jobs: readonly RawJob[], batch: BatchOptions): Promise<void> {
+    // See `toBatchSettings`.
+    if (this.#options.retries === 0) jobs.forEach((job) => job.forbidRetry());
     const [together, answer] = await this.#callHandler(jobs, async (): Promise<[RawJob[], JobAnswer]> => {
       const runnable = jobs.filter((job) => this.#mayRun(job));
       return runnable.length > 1 ? [runnable, await batch.handle(runnable, this.#closing.signal)] : [[], RELEASE];

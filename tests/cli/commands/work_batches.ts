@@ -28,3 +28,14 @@ export async function checkBadRow(bus: string): Promise<void> {
   assert.match(stderr, /the batch of 10 jobs from row \S+ failed: exit status 1; its jobs run alone\n/);
   assert.match(stderr, /; 1 job has died/);
 }
+
+/** Checks on an empty bus that a row which kills its worker dies alone, also without retries. */
+export async function checkPoisonRow(bus: string): Promise<void> {
+  await publishRows(bus, 4);
+  const script = `rows=$(cat); case $rows in *'"payload":2}'*) kill -9 $PPID; exit ;; esac; echo "$rows"`;
+  let loaded = "";
+  for (let run = 0; run < 3; run++) {
+    loaded += (await drainInBatches(bus, ["--batch", "10", "--retries", "0"], script)).stdout;
+  }
+  assert.deepEqual(loaded.match(/\d(?=\}$)/gm)?.sort(), ["0", "1", "3"]);
+}

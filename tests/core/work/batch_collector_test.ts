@@ -146,3 +146,23 @@ test("a worker refuses replies, and more jobs than it can hold", async (bus) => 
   assert.throws(() => bus.workInBatches("g", ">", () => {}, { batchSize: 5001, concurrency: 2 }), /10000 at most/);
   assert.equal((await bus.jobs.list())[0].workers, 0);
 });
+
+test("a worker holds only the retry that it runs, and leaves the others to the next worker", async (bus) => {
+  await publishNumbers(bus, 12);
+  const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>();
+  let retryCount = 0;
+  const handle = async (jobs: Job[]) => {
+    if (jobs[0].attempt === 1) return await Promise.all(jobs.map((job) => job.retry({ delayMs: 0 })));
+    if (++retryCount === 1) await mayEnd;
+  };
+  await using _stuck = bus.workInBatches("g", ">", handle, { batchSize: 12, batchWaitMs: FOR_EVER });
+  await until("a retry", () => retryCount === 1);
+  await using _other = bus.workInBatches("g", ">", handle);
+  await until("the other retries", () => retryCount === 12).finally(end);
+});
+
+test("without retries, a job that asks for one is dead", async (bus) => {
+  await publishNumbers(bus, 2);
+  const { calls, dead } = await drain(bus, { retries: 0 }, (jobs) => Promise.all(jobs.map((job) => job.retry())));
+  assert.deepEqual([calls, dead], [[[0, 1]], 2]);
+});

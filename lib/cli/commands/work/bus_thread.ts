@@ -9,6 +9,7 @@ import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { encodeEventJson } from "../../../core/event/json.ts";
+import { toBatchSettings } from "../../../core/work/batch_collector.ts";
 import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_filters.ts";
 import { createBatchLog, isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
@@ -101,11 +102,10 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     if (jobs.some(({ signal }) => signal.aborted)) return { answer: { type: "release" } };
     const reportAbort = () => postReport(port, { type: "aborted", name });
     for (const { signal } of jobs) signal.addEventListener("abort", reportAbort);
-    const input = batch ? concatBytes(jobs.flatMap((job) => [encodeEventJson(job), NEWLINE])) : job.payload;
     // Transfer a copy, since the bus may still use a payload.
-    const payload = input.slice();
+    const payload = batch ? concatBytes(jobs.flatMap((job) => [encodeEventJson(job), NEWLINE])) : job.payload.slice();
     const event = { id, time, topic, payload, headers: job.headers };
-    postReport(port, { type: "job", name, key, jobCount: jobs.length, attempt, event }, payload.buffer);
+    postReport(port, { type: "job", name, key, jobCount: jobs.length, attempt, event }, payload.buffer as ArrayBuffer);
     const log = jobs.length > 1 ? createBatchLog(jobs) : undefined;
     const perform = (action: JobAction) => log && action.type === "log" ? log(action) : job.perform(action);
     const result = await new Promise<JobResult>((resolve) => pending.set(name, { perform, resolve }));
@@ -115,7 +115,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
 
   const sendReply = (job: RawJob, output: unknown, reason?: string) =>
     reply(bus, job, output instanceof Uint8Array ? output : "", reason);
-  const worker = new JobWorker(bus.work(group, filters, options), {
+  const worker = new JobWorker(bus.work(group, filters, batch ? toBatchSettings(options) : options), {
     retries: options.retries,
     concurrency,
     signal: stopping.signal,

@@ -1,7 +1,7 @@
 /**
  * The file in which a command names the delay of its next attempt: `echo 30s > "$OLLIE_DELAY_FILE"`.
  *
- * The worker only chooses its path, so a start costs no system call. A line of output could come from a payload. A
+ * The worker only chooses its path, and creates no file. A line of output could come from a payload. A
  * descriptor would not reach a script behind a wrapper such as `npm run`, where its number may be that of another file.
  *
  * @module

@@ -28,7 +28,6 @@ import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_r
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
-import { MAX_TIMER_MS } from "../../../platform/time/clock.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
@@ -122,11 +121,7 @@ export class JobHandler {
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
     log(`failed: ${summary}${jobCount > 1 ? "; its jobs run alone" : isDead ? "; the job is dead" : ""}`);
-    if (jobCount === 1 || answer.type !== "retry" || answer.delayMs === undefined) return { answer };
-    // The worker keeps the jobs. If it released them, they would form the same batch and fail again, for ever.
-    const interrupted = AbortSignal.any([job.signal, this.#context.stopped]);
-    await sleep(Math.min(answer.delayMs, MAX_TIMER_MS), interrupted);
-    return { answer: interrupted.aborted ? { ...answer, type: "release" } : answer };
+    return { answer };
   }
 
   /**

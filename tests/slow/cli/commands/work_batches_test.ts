@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../../../mod.ts";
 import { checkNightlyImport } from "../../../cli/commands/nightly_import.ts";
-import { checkBadRow, drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
+import { checkBadRow, checkPoisonRow, drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
 import { startWork } from "../../../cli/commands/working.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
@@ -22,6 +22,8 @@ function testOnEachBus(name: string, run: (bus: string, directory: string) => Pr
 }
 
 testOnEachBus("a bad row of a batch dies alone", checkBadRow);
+
+testOnEachBus("a row that kills the worker of its batch dies alone", checkPoisonRow);
 
 testOnEachBus("status 75 postpones a whole batch, at no cost", async (bus, directory) => {
   await publishRows(bus, 3);

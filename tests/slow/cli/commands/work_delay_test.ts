@@ -1,7 +1,7 @@
 /** `ollie work`: a command that names the delay of its next attempt. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
+import { publishRows } from "../../../cli/commands/work_batches.ts";
 import { jobThatIs, startWork } from "../../../cli/commands/working.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -58,26 +58,4 @@ Deno.test("after status 75, all jobs of a batch wait for its delay", async () =>
   await using _running = await startWork(directory.path, options, 'echo 5h > "$OLLIE_DELAY_FILE"; exit 75');
   await until("three retries", async () => (await listHoursToWait(bus)).length === 3);
   assert.deepEqual(await listHoursToWait(bus), [5, 5, 5]);
-});
-
-Deno.test("the jobs of a failed batch run alone after its delay", async () => {
-  using directory = temporaryDirectory();
-  await publishRows(directory.path, 2);
-  const script = 'date +%s; [ $(wc -l) = 1 ] || { echo 2s > "$OLLIE_DELAY_FILE"; exit 1; }';
-  const { code, stdout, stderr } = await drainInBatches(directory.path, ["--batch", "2", "--retries", "0"], script);
-  assert.equal(code, 0, stderr);
-  const [failedAt, ...aloneAt] = stdout.trim().split("\n").map(Number);
-  assert.deepEqual(aloneAt.map((time) => time - failedAt >= 2), [true, true]);
-});
-
-Deno.test("a worker that stops during the delay of a failed batch leaves that delay to its jobs", async () => {
-  using directory = temporaryDirectory();
-  await publishRows(directory.path, 2);
-  await using bus = new DirectoryBus(directory.path);
-  const options = ["--batch", "2", "--batch-wait", "1h"];
-  await using running = await startWork(directory.path, options, 'echo 5h > "$OLLIE_DELAY_FILE"; exit 1');
-  assert.match(await running.stderr.next() ?? "", /its jobs run alone$/);
-  running.signal("SIGTERM");
-  await running.status;
-  assert.deepEqual(await listHoursToWait(bus), [5, 5]);
 });
