@@ -24,7 +24,7 @@ import { benchRedis } from "./redis.ts";
 import { formatTable } from "./report.ts";
 import { benchRestart } from "./restart.ts";
 import { benchRetention } from "./retention.ts";
-import { benchSqlite, benchSqliteQueries } from "./sqlite.ts";
+import { benchSqlite, benchSqliteKeys, benchSqliteQueries } from "./sqlite.ts";
 import { benchWork } from "./work.ts";
 
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
@@ -34,6 +34,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   durable: benchDurable,
   sqlite: benchSqlite,
   questions: benchSqliteQueries,
+  keys: benchSqliteKeys,
   aged: benchAged,
   pauses: benchPauses,
   million: benchMillion,

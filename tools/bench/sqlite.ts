@@ -253,6 +253,32 @@ export async function benchSqliteQueries(scratch: string): Promise<Row[]> {
   return rows;
 }
 
+/** Compares publishes with random keys among a million live keys with the same among none. */
+export async function benchSqliteKeys(scratch: string): Promise<Row[]> {
+  const publish = (bus: SqliteBus) => bus.publish(TOPIC, PAYLOAD, { key: crypto.randomUUID(), keyForMs: 86_400_000 });
+  const full = `${scratch}/full.db`;
+  {
+    await using bus = new SqliteBus(full, { sync: false });
+    await measureRate(() => publish(bus), 10_000, 1_000_000);
+  }
+  const rows: Row[] = [];
+  for (const [inFlight, events] of [[1, 1000], [100, 10_000]]) {
+    const measure = async (path: string) => {
+      await using bus = new SqliteBus(path);
+      await publish(bus);
+      return await measureRate(() => publish(bus), inFlight, events);
+    };
+    const [value, none] = await runInterleaved(
+      5,
+      () => measure(full),
+      (round) => measure(`${scratch}/empty${inFlight}-${round}.db`),
+    );
+    const label = `\`publish\` among a million keys, ${inFlight} in flight`;
+    rows.push({ label, unit: "/s", value, baseline: ["among none", none] });
+  }
+  return rows;
+}
+
 /** Fills a SQLite bus with events on 20 topics, and a rare one. `recent` is the hundredth event from the end. */
 async function fillTopics(path: string, count: number) {
   await using bus = new SqliteBus(path, { sync: false });
