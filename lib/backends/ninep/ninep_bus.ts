@@ -136,10 +136,10 @@ export class NinepBus extends AbstractBus {
     const headers = correctCharset(payload, declared);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
-    const { key, key_for } = encodeKey(options);
+    const key = encodeKey(options);
     // Any id marks a line as a copy.
     const id = options.copy ? time : undefined;
-    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, key, key_for, due, cron, tz, ttl });
+    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (

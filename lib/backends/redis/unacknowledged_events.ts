@@ -87,11 +87,14 @@ export class UnacknowledgedEvents {
     if (this.#delete(event)) event.result.resolve(published);
   }
 
+  /** Rejects an event for a reason that does not concern the other events of the chain. */
+  rejectAlone(event: UnacknowledgedEvent, error: unknown): void {
+    if (this.#delete(event)) event.result.reject(error);
+  }
+
   /** Rejects an event that could not be published. */
   reject(event: UnacknowledgedEvent, error: unknown): void {
-    for (const failed of this.#chained.has(event) ? this.#chained : [event]) {
-      if (this.#delete(failed)) failed.result.reject(error);
-    }
+    for (const failed of this.#chained.has(event) ? this.#chained : [event]) this.rejectAlone(failed, error);
   }
 
   #delete(event: UnacknowledgedEvent): boolean {

@@ -5,12 +5,14 @@
  *
  * - A retry of a producer gets the first result, and changes nothing.
  * - A key belongs to its topic. On an event, the first one wins until the key expires, even if the event is pruned.
+ * - A new key beyond its quota is refused.
  * - On a schedule, the last one wins. The key is free once the schedule has ended or was cancelled.
  *
  * @module
  */
 import type { BatchEvent, Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import { type KeyQuota, KeyQuotaError, roundKeyExpiry } from "../../core/bus/publish/key_quota.ts";
 import { checkPublish, checkRetryAge, DEFAULT_KEY_FOR_MS, resolveOverdue } from "../../core/bus/publish/options.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
@@ -30,12 +32,15 @@ export const SCHEDULE_KEY = "iif(json_valid(metadata), CAST(json_extract(metadat
  * The tables. Times that are numbers are milliseconds since 1970.
  *
  * - `keys.id` is the first event with the key. That event may have been removed.
+ * - `key_counts` has the number of a user's keys that count towards a quota until a time.
  * - A schedule that replaces another one has a new `version`.
  */
 export const LEDGER_SCHEMA: readonly string[] = [
   `CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, added INTEGER NOT NULL, expires INTEGER NOT NULL,
     PRIMARY KEY (topic, name)) STRICT, WITHOUT ROWID`,
   "CREATE INDEX keys_by_expiry ON keys (expires)",
+  `CREATE TABLE key_counts (user TEXT, until INTEGER, count INTEGER NOT NULL, PRIMARY KEY (user, until))
+    STRICT, WITHOUT ROWID`,
   PRODUCER_SCHEMA,
   `CREATE TABLE schedules (version INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, due TEXT NOT NULL,
     topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
@@ -49,6 +54,8 @@ const SELECT_KEY = `SELECT id FROM keys WHERE topic = ? AND name = ?
   AND ? BETWEEN added - max(expires - added, ${MAX_SKEW_MS}) AND expires`;
 
 const DELETE_KEY = "DELETE FROM keys WHERE topic = ? AND name = ?";
+
+const COUNT_KEYS = "SELECT total(count) AS count FROM key_counts WHERE user = ? AND until >= ?";
 
 /** The times of a schedule. A recurring one has last occurred at `last`, and is `due` at its first time after `since`. */
 export interface ScheduleTimes {
@@ -88,11 +95,11 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const { topic } = raw;
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
-  const { headers, via, time, sync, keyForMs, due } = options;
+  const { headers, via, time, sync, keyForMs, keyQuota, due } = options;
   const key = options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
   const copy = key === undefined && (options.copy === true || via !== undefined);
-  const event = { topic, payload, headers, via, time, copy, sync, producer, key, keyForMs };
+  const event = { topic, payload, headers, via, time, copy, sync, producer, key, keyForMs, keyQuota };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {
@@ -134,7 +141,7 @@ export class Ledger {
    *
    * @param append called in the same transaction if the event is to be stored now
    * @throws {BusError} If the ledger refuses the event, which changes nothing: a retry that is stale or cannot be
-   *   recognized, or an occurrence whose schedule another process has changed.
+   *   recognized, a key beyond its quota, or an occurrence whose schedule another process has changed.
    */
   publish(event: NewEvent, append: () => Published): Published {
     const { producer } = event;
@@ -147,7 +154,7 @@ export class Ledger {
   }
 
   #publishNew(event: NewEvent, append: () => Published): Published {
-    const { topic, key, schedule, replaces, advance } = event;
+    const { topic, key, keyQuota, schedule, replaces, advance } = event;
     if (schedule !== undefined) return this.#addSchedule(event, schedule);
     if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
       throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`);
@@ -158,12 +165,25 @@ export class Ledger {
     const now = toEpochMs(this.#clock());
     const first = this.#sql.get<{ id: string }>(SELECT_KEY, topic, key, now);
     if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
+    if (keyQuota !== undefined && this.#isFull(keyQuota, now)) throw new KeyQuotaError(topic);
     const published = append();
-    const expires = now + Math.ceil(event.keyForMs ?? DEFAULT_KEY_FOR_MS);
+    const keyForMs = Math.ceil(event.keyForMs ?? DEFAULT_KEY_FOR_MS);
+    if (keyQuota !== undefined) this.#countKey(keyQuota, now, keyForMs);
+    const expires = now + keyForMs;
     this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", topic, key, published.id, now, expires);
     // So the table stays small without any other upkeep.
     removeExpiredKeys(this.#sql, now, 2);
     return published;
+  }
+
+  #isFull({ user, limit }: KeyQuota, now: number): boolean {
+    return (this.#sql.get<{ count: number }>(COUNT_KEYS, user, now)?.count ?? 0) >= limit;
+  }
+
+  #countKey({ user }: KeyQuota, now: number, keyForMs: number): void {
+    const upsert = "INSERT INTO key_counts VALUES (?, ?, 1) ON CONFLICT DO UPDATE SET count = count + 1";
+    this.#sql.run(upsert, user, roundKeyExpiry(now, keyForMs));
+    this.#sql.run("DELETE FROM key_counts WHERE user = ? AND until < ?", user, now);
   }
 
   #addSchedule(event: NewEvent, schedule: NonNullable<NewEvent["schedule"]>): Published {
@@ -193,7 +213,9 @@ export function cancelSchedule(sql: Sqlite, id: string): boolean {
 
 /** Removes some expired keys, as after a burst. Returns whether there were any. */
 export function sweepKeys(sql: Sqlite, limit: number): boolean {
-  return removeExpiredKeys(sql, Date.now(), limit) > 0;
+  if (removeExpiredKeys(sql, Date.now(), limit) > 0) return true;
+  sql.run("DELETE FROM key_counts WHERE until < ?", Date.now());
+  return false;
 }
 
 /** Removes the keys that have expired first. Returns their number. */

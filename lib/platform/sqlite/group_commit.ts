@@ -42,7 +42,7 @@ interface PendingChange<Kind> extends Change<Kind> {
 }
 
 /** The codes of the errors that a change throws before it has changed anything. */
-const REFUSALS = ["invalid", "not-found", "conflict", "unknown-outcome"];
+const REFUSALS = ["invalid", "not-found", "conflict", "overloaded", "unknown-outcome"];
 
 /** Runs a change that may refuse before it has changed anything. Any other error must undo the transaction. */
 export function catchRefusal<Result>(change: () => Result): Result | BusError {

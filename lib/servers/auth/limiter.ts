@@ -24,6 +24,7 @@ const LIMIT_RULES: OptionRules<ClientLimits> = {
   connections: NUMBER,
   schedules: NUMBER,
   scheduledBytes: NUMBER,
+  keys: NUMBER,
   cpu: NUMBER,
 };
 
@@ -34,6 +35,7 @@ const LIMITS = {
   connections: ["connections", "connections"],
   schedules: ["schedules", "pending schedules"],
   scheduledBytes: ["scheduled-bytes", "bytes in pending schedules"],
+  keys: ["keys", "lasting keys"],
   cpu: ["cpu", "percent of the server's time"],
 } as const satisfies Record<keyof ClientLimits, unknown>;
 
@@ -77,7 +79,15 @@ export class ClientLimiter {
     for (const [name, limits] of Object.entries(names)) checkOptions(`limit ${name}`, limits, LIMIT_RULES);
     const connections = Math.min(DEFAULT_CONNECTIONS, Math.max(1, Math.floor(maxConnections / 4)));
     const bytes = 1024 * 1024;
-    const defaults = { events: 1000, bytes, connections, schedules: 100, scheduledBytes: bytes, cpu: 50 };
+    const defaults = {
+      events: 1000,
+      bytes,
+      connections,
+      schedules: 100,
+      scheduledBytes: bytes,
+      keys: 1_000_000,
+      cpu: 50,
+    };
     this.#defaults = resolveLimits(options, defaults);
     this.#limitsByName = new Map(
       Object.entries(names).map(([name, limits]) => [name, resolveLimits(limits, this.#defaults)]),

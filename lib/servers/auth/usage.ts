@@ -4,7 +4,9 @@
  * @module
  */
 import type { BatchEvent, PublishResult, RawBus } from "../../core/bus/bus.ts";
-import { deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import type { KeyQuota, KeyQuotaError } from "../../core/bus/publish/key_quota.ts";
+import { DEFAULT_KEY_FOR_MS } from "../../core/bus/publish/options.ts";
+import { deriveScheduleId, hashScheduleKey, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
@@ -47,6 +49,12 @@ export interface ClientLimits {
    * @default {1_048_576}
    */
   readonly scheduledBytes?: number | undefined;
+  /**
+   * Maximum number of the user's idempotency keys that last for more than two minutes.
+   *
+   * @default {1_000_000}
+   */
+  readonly keys?: number | undefined;
   /**
    * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
    * user's connections together get as many turns as one other client.
@@ -178,6 +186,19 @@ export class Usage {
     if (this.#uploads.size < MAX_ACTIVE_UPLOADS) return await this.#uploads.run(read);
     this.checkConnections();
     return await this.#uploads.run(read).finally(this.addConnection());
+  }
+
+  /** Returns the quota for a key of the user. The rate alone limits keys that last for the default time or less. */
+  findKeyQuota(keyForMs = 0): KeyQuota | undefined {
+    if (keyForMs <= DEFAULT_KEY_FOR_MS || this.#limits.keys === Infinity) return undefined;
+    // The count outlives an erasure, so it must not have the name.
+    return { user: hashScheduleKey("", this.#name), limit: this.#limits.keys };
+  }
+
+  /** Counts that the bus has refused a key of the user, and returns the error for the client. */
+  recordFullKeyQuota({ topic }: KeyQuotaError): LimitError {
+    const reason = this.#recordHit("keys", "wait until some expire");
+    return new LimitError(`cannot publish ${JSON.stringify(topic)}: ${reason}`);
   }
 
   /**

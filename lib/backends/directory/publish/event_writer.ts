@@ -13,6 +13,7 @@
  * @module
  */
 import type { Published, PublishResult, RawPublishOptions } from "../../../core/bus/bus.ts";
+import { KeyQuotaError } from "../../../core/bus/publish/key_quota.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
@@ -309,10 +310,10 @@ export class EventWriter {
 
 /**
  * Whether an error must fail the later events of a chain. A conflict does not: it is a stale retry, whose producer has
- * had its result, and the chain has the events of other clients, too.
+ * had its result, and the chain has the events of other clients, too. Nor does one user's full quota of keys.
  */
 function breaksChain({ isChained }: EventFile, error: unknown): boolean {
-  return isChained === true && toErrorCode(error) !== "conflict";
+  return isChained === true && toErrorCode(error) !== "conflict" && !(error instanceof KeyQuotaError);
 }
 
 /** Returns the sidecar files of an event, each with its content. `sidecars.ts` describes them. */

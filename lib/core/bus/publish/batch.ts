@@ -46,10 +46,13 @@ export async function publishEach(
     hasFailed = stopOnFailure;
     return toError(error);
   };
-  for (const { topic, payload, options } of events) {
+  for (const [index, { topic, payload, options }] of events.entries()) {
     // A backend may store a delayed event apart from the others, so its failure would not stop them.
     const enqueue = stopOnFailure && (options?.due ?? options?.cron) === undefined ? publisher.enqueue : undefined;
     const mustWait = stopOnFailure && enqueue === undefined;
+    // A full quota of keys does not break a chain, which has the events of other users. It stops only further new keys.
+    const leavesQuota = options?.keyQuota === undefined && events[index - 1]?.options?.keyQuota !== undefined;
+    if (stopOnFailure && leavesQuota) await Promise.all(results);
     if (mustWait) await results.at(-1);
     try {
       if (hasFailed) throw createSkippedError(topic);

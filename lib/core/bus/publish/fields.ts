@@ -12,6 +12,7 @@ import { type EventContent, type EventHeaders, jsonToPayload, markText } from ".
 import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HEADER } from "../../event/headers.ts";
 import type { RawPublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
+import { decodeKeyQuota, type KeyQuota } from "./key_quota.ts";
 import {
   decodeKey,
   decodeProducer,
@@ -27,7 +28,18 @@ const MAX_QUOTED_LENGTH = 100;
 /** The options that the fields of an event set. Its priority and its retention are among the headers. */
 export type EventOptions = Pick<
   RawPublishOptions,
-  "headers" | "key" | "keyForMs" | "producer" | "due" | "cron" | "timeZone" | "ttlMs" | "time" | "copy" | "via"
+  | "headers"
+  | "key"
+  | "keyForMs"
+  | "keyQuota"
+  | "producer"
+  | "due"
+  | "cron"
+  | "timeZone"
+  | "ttlMs"
+  | "time"
+  | "copy"
+  | "via"
 >;
 
 const NO_OPTIONS: EventOptions = {};
@@ -39,6 +51,7 @@ export type RefuseField = (name: string, problem: string) => never;
 interface FieldValues extends Required<Pick<EventOptions, "key" | "producer" | "due" | "cron" | "time" | "via">> {
   readonly headers: Readonly<Record<string, unknown>>;
   readonly key_for: number;
+  readonly key_quota: KeyQuota;
   readonly tz: string;
   readonly ttl: number;
   readonly ttl_ms: number;
@@ -87,6 +100,7 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
     headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
     key: { expected: `a text of 1 to ${MAX_KEY_CHARACTERS} characters`, parse: decodeKey },
     key_for: createTextSyntax(`a length of time such as "30d", ${KEY_FOR_RANGE}`, parseKeyFor),
+    key_quota: { expected: 'an object with a "user" and a "limit"', parse: decodeKeyQuota },
     producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
     due: createTimeSyntax("a time, or a length of time such as 10m", "future"),
     cron: createTextSyntax('a text such as "0 3 * * *"', String),
@@ -209,6 +223,7 @@ function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): Even
   if (headers !== undefined) options.headers = headers;
   if (key !== undefined) options.key = key;
   if (values.key_for !== undefined) options.keyForMs = values.key_for;
+  if (values.key_quota !== undefined) options.keyQuota = values.key_quota;
   if (producer !== undefined) options.producer = producer;
   if (due !== undefined) options.due = due;
   if (cron !== undefined) options.cron = cron;

@@ -274,7 +274,7 @@ const LINE_OPTIONS = {
   retain: describeOptional(v.boolean(), RETAIN_DESCRIPTION),
   time: describeOptional(v.string(), "When the event happened. It counts only from a client that may be a link."),
   original_time: describeOptional(v.string(), "The same as `time`, which it overrides."),
-} satisfies Record<Exclude<FieldName, "producer" | "copy" | "via">, v.GenericSchema>;
+} satisfies Record<Exclude<FieldName, "key_quota" | "producer" | "copy" | "via">, v.GenericSchema>;
 
 /** Describes a line of a batch, without the fields that only Ollie's own clients need. `json_line.ts` parses it. */
 const BATCH_LINE = defineModel("BatchLine", "An event to publish. It needs one of the fields for a payload.", {

@@ -59,9 +59,10 @@ function settle(call: Promise<unknown>): Promise<Outcome> {
   });
 }
 
-function formatQuery({ due, cron, timeZone: tz }: RawPublishOptions): string {
+function formatQuery({ due, cron, timeZone: tz, keyForMs }: RawPublishOptions): string {
+  const key_for = keyForMs && `${keyForMs}ms`;
   return `${new URLSearchParams(
-    Object.entries({ due, cron, tz }).flatMap(([name, text]) => text ? [[name, text]] : []),
+    Object.entries({ due, cron, tz, key_for }).flatMap(([name, text]) => text ? [[name, text]] : []),
   )}`;
 }
 
@@ -73,7 +74,7 @@ interface Publisher {
   publish(servers: Servers, topic: string, payload: string, options: RawPublishOptions): Promise<Outcome>;
 }
 
-const HUB_OPTIONS = ["headers", "due", "cron", "timeZone", "key"] as const;
+const HUB_OPTIONS = ["headers", "due", "cron", "timeZone", "key", "keyForMs"] as const;
 
 const PUBLISHERS: Record<string, Publisher> = {
   WebSocket: {
@@ -91,8 +92,8 @@ const PUBLISHERS: Record<string, Publisher> = {
   },
   "a batch": {
     options: HUB_OPTIONS,
-    publish({ hub }, topic, payload, { timeZone: tz, key, ...options }) {
-      const line = JSON.stringify({ topic, payload, tz, key, ...options });
+    publish({ hub }, topic, payload, { timeZone: tz, key, keyForMs, ...options }) {
+      const line = JSON.stringify({ topic, payload, tz, key, key_for: keyForMs && `${keyForMs}ms`, ...options });
       return request(`${hub}/pub`, "POST", { "content-type": "application/x-ndjson" }, line);
     },
   },
@@ -172,6 +173,13 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
     payload: "xx",
     options: LATER,
     outcome: "refused",
+  },
+  "one lasting key too many": {
+    permissions: CHAT,
+    limits: { keys: 1 },
+    earlier: { payload: "x", options: { key: "a", keyForMs: 3_600_000 } },
+    options: { key: "b", keyForMs: 3_600_000 },
+    outcome: "overloaded",
   },
   "an unlisted priority": { permissions: CHAT, options: { headers: { "job-priority": "1" } }, outcome: "forbidden" },
   "another's reply topic": { permissions: CHAT, options: { headers: { "reply-to": "reply.1" } }, outcome: "forbidden" },
