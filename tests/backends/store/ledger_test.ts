@@ -119,6 +119,19 @@ test("deletes expired keys at a prune, and as new keys arrive", async ({ bus, pr
   });
 });
 
+test("stores new keys in the pages of expired ones", async ({ bus, ledgerPath }) => {
+  const publishKeys = (prefix: string) =>
+    bus.publishBatch(Array.from({ length: 200 }, (_, n) => {
+      return { topic: "a", payload: "", options: { key: `${prefix}${n}`.padEnd(100), keyForMs: DAY_MS } };
+    }));
+  await publishKeys("old");
+  using sql = new DatabaseSync(ledgerPath, { readOnly: true });
+  const countPages = () => Number(sql.prepare("SELECT count(*) AS n FROM dbstat WHERE name GLOB 'keys*'").get()?.n);
+  const before = countPages();
+  for (const days of [2, 4, 6]) await withClock(days * DAY_MS, () => publishKeys(`day${days}-`));
+  assert(countPages() < 1.5 * before, `${before} pages have become ${countPages()}`);
+});
+
 const WINDOWS_MS = { minutes: 2 * MINUTE_MS, days: 30 * DAY_MS };
 const OTHER_WINDOW = { minutes: "days", days: "minutes" } as const;
 
