@@ -259,7 +259,9 @@ export async function benchSqliteKeys(scratch: string): Promise<Row[]> {
   const full = `${scratch}/full.db`;
   {
     await using bus = new SqliteBus(full, { sync: false });
-    await measureRate(() => publish(bus), 10_000, 1_000_000);
+    for (let done = 0; done < 1_000_000; done += 10_000) {
+      await Promise.all(Array.from({ length: 10_000 }, () => publish(bus)));
+    }
   }
   const rows: Row[] = [];
   for (const [inFlight, events] of [[1, 1000], [100, 10_000]]) {
