@@ -586,8 +586,8 @@ export function testOrderedWork(backend: Backend): void {
     const newest = await bus.publish("a", "3");
     await bus.groups.resume("g");
     assert.deepEqual(await acknowledgeJobs(jobs, 2), ["a 3", "b 2"]);
-    const { state, reason } = await bus.groups.job("g", replaced.id) ?? {};
-    assert.deepEqual([state, reason], ["cancelled", `replaced by ${newest.id}`]);
+    const { state, reason, replacement } = await bus.groups.job("g", replaced.id) ?? {};
+    assert.deepEqual([state, reason, replacement], ["cancelled", `replaced by ${newest.id}`, newest.id]);
     const [{ coalesce, order }] = await bus.groups.list();
     assert.deepEqual([coalesce, order], [true, "topic"]);
   });

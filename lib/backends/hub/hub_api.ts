@@ -170,8 +170,11 @@ export class HubGroups implements RawWorkGroups {
     return this.#changeJobs(group, "retry", ids, options);
   }
 
-  drop(group: string, ids?: readonly string[], { deadOnly }: DeadJobsOptions = {}): Promise<number> {
-    return this.#changeJobs(group, "drop", ids, { deadOnly });
+  async drop(group: string, ids?: readonly string[], options: DeadJobsOptions = {}): Promise<number> {
+    const { deadOnly, clearDiscarded = ids === undefined } = options;
+    const count = await this.#changeJobs(group, "drop", ids, { deadOnly });
+    // Only `*` resets the count of discarded jobs.
+    return clearDiscarded ? count + await this.#changeJobs(group, "drop", ["*"]) : count;
   }
 
   async removeFilter(group: string, filter: string): Promise<void> {

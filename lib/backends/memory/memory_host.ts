@@ -128,8 +128,8 @@ export class MemoryHost implements GroupHost {
   }
 
   /** Returns the events that may come again: none, since a group drops an event together with its job. */
-  selectRepeatable(): string[] {
-    return [];
+  selectRemoved(ids: readonly string[]): readonly string[] {
+    return ids;
   }
 
   findBacklogEvent({ name }: GroupCursor, id: string): BacklogEvent | undefined {

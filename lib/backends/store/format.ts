@@ -57,6 +57,14 @@ const STEPS: readonly Step[] = [
       `UPDATE jobs SET restarts = 1, reason = '' WHERE state = 'cancelling'
       AND reason = 'restarts once its worker has stopped it; if that hangs, kill the worker'`,
       "UPDATE jobs SET lost = 1 WHERE reason = 'the worker vanished' OR reason GLOB 'the worker did not answer within*'",
+      // A group knows how its jobs have ended, also after they have left its history.
+      "ALTER TABLE jobs ADD COLUMN replacement TEXT",
+      `UPDATE jobs SET replacement = substr(reason, 13) WHERE state = 'cancelled' AND reason GLOB 'replaced by *'
+      AND name IN (SELECT name FROM groups WHERE definition ->> '$.settings.coalesce')`,
+      "ALTER TABLE groups ADD COLUMN discarded INTEGER NOT NULL DEFAULT 0",
+      "ALTER TABLE forgotten ADD COLUMN state TEXT",
+      "ALTER TABLE forgotten ADD COLUMN failures INTEGER",
+      "ALTER TABLE forgotten ADD COLUMN replacement TEXT",
       // Each key has its own end, in place of one of two windows.
       `CREATE TABLE old_keys AS SELECT * FROM keys; DROP TABLE keys;
     CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, added INTEGER NOT NULL, expires INTEGER NOT NULL,

@@ -19,7 +19,7 @@ export function hasEnded(state: JobState): boolean {
 
 /** Whether a worker has tried a job, and its bus has not kept the attempt. */
 export function lacksAttempts({ attempts, failures, state }: JobDetails): boolean {
-  return attempts.length === 0 && (failures > 0 || state === "running");
+  return attempts.length === 0 && (failures > 0 || state === "running" || state === "done");
 }
 
 /** Names the limits of a group, such as `paused, 10/m, 4 at once, no worker for "b"`. The text is empty without any. */

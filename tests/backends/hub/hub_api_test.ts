@@ -27,7 +27,9 @@ for (const action of ["retry", "drop"] as const) {
     await using served = await serveDeadJobs(["hidden", ...Array(1001).fill("mail.new")]);
     const { mock: changes } = mock.method(served.bus.groups, action);
     assert.equal(await served.groups[action]("g"), 1001);
-    assert.deepEqual(changes.calls.map(({ arguments: [, ids] }) => ids?.length), [1000, 1]);
+    // A drop ends with a request that clears the discarded jobs.
+    const sizes = action === "drop" ? [1000, 1, 0] : [1000, 1];
+    assert.deepEqual(changes.calls.map(({ arguments: [, ids] }) => ids?.length), sizes);
     assert.deepEqual((await served.bus.groups.jobs("g", ["dead"])).map(({ topic }) => topic), ["hidden"]);
   });
 

@@ -77,7 +77,7 @@ test("a move that is interrupted at its last step copies each row once when it i
   // Only a long backlog, or a killed worker, leaves such rows.
   runSql(
     path,
-    `INSERT INTO forgotten VALUES ('${skippedByG.id}', 'g'), ('${skippedByH.id}', 'h');
+    `INSERT INTO forgotten (id, name) VALUES ('${skippedByG.id}', 'g'), ('${skippedByH.id}', 'h');
     INSERT OR IGNORE INTO searches SELECT name, 0, position FROM groups;
     INSERT INTO outbox VALUES ('end', 'ollie.job.g.done', '{}', 0)`,
   ).close();

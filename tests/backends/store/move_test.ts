@@ -272,8 +272,9 @@ Deno.test("a move keeps the files that another program has put into tmp/", async
 Deno.test("the groups of a directory whose index is gone run no job again after a move", async () => {
   using directory = temporaryDirectory();
   const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  let oldId = "";
   await use(from, async (bus) => {
-    await bus.publish("job", "old");
+    oldId = (await bus.publish("job", "old")).id;
     {
       await using late = bus.work("late", "job", { from: "now" });
       await using all = bus.work("all", "job", { history: 0 });
@@ -289,6 +290,7 @@ Deno.test("the groups of a directory whose index is gone run no job again after 
   await use(to, async (bus) => {
     assert.deepEqual(await drain(bus, "late"), ["copied"]);
     assert.deepEqual(await drain(bus, "all"), ["copied"]);
+    assert.equal((await bus.groups?.job("all", oldId))?.state, "done");
   });
 });
 

@@ -1,6 +1,7 @@
 /** The rules of `ollie jobs wait` and of `ollie jobs -e`, for a test of any bus. Each check needs an empty one. */
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../lib/backends/open_raw.ts";
+import type { RawWorkOptions } from "../../../lib/core/work/work.ts";
 import { until } from "../../support/deadline.ts";
 import { awaitReady, takeJob } from "../../support/reading.ts";
 import { callOllie } from "../../support/shared_process.ts";
@@ -37,7 +38,28 @@ export async function checkGroupWait(address: string): Promise<void> {
   await bus.publish("row", "late", { ttlMs: 1 });
   const { code, stderr } = await runAction("wait", address);
   assert.equal(code, 1);
-  assert.match(stderr, /\(expired: 1\)/);
+  assert.match(stderr, /\(cancelled or expired: 1\)/);
+}
+
+/** Checks that a cancelled job and an expired one fail the wait for a group without a history, until a drop. */
+export async function checkDiscardedJobs(address: string, options: RawWorkOptions = {}): Promise<void> {
+  await using bus = await openRawBus(address);
+  await using jobs = await awaitReady(bus.work("g", "row", options));
+  const expectFailureUntilDrop = async () => {
+    assert.equal((await runAction("wait", address)).code, 1);
+    await runAction("drop", address);
+    assert.equal((await runAction("wait", address)).code, 0);
+  };
+  const { id } = await bus.publish("row", "cancelled");
+  await (await takeJob(jobs)).retry({ delayMs: 3_600_000 });
+  await until("the cancellation", async () => (await runAction("cancel", address, id)).code === 0);
+  await expectFailureUntilDrop();
+
+  await bus.publish("row", "late", { ttlMs: 1 });
+  await until("the expiry", async () => (await bus.groups?.list())?.[0].expired === 1);
+  await bus.publish("row", "good");
+  await (await takeJob(jobs)).ack();
+  await expectFailureUntilDrop();
 }
 
 /** Checks that `-e` narrows the jobs that each action takes without it. */

@@ -17,7 +17,7 @@ import type { Row } from "../../store/event_table.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { selectNewEvents } from "../../store/work/backlog.ts";
 import { GroupPosition } from "../../store/work/group_position.ts";
-import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_tables.ts";
+import { countDiscarded, type Group, type JobRow, type StoredWorkerOptions } from "../../store/work/job_tables.ts";
 import { type ConsumerConfig, errors, type Msg } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { MISSING_FEATURES } from "../missing_features.ts";
@@ -182,6 +182,7 @@ export class GroupCopy {
     const unhandled = deliveries - done - (this.#source.store.sql.getNumber(countDone, name) ?? 0);
     await records.addToCount(name, "unhandled", unhandled);
     await records.addToCount(name, "expired", expired);
+    await records.addToCount(name, "discarded", countDiscarded(this.#source.store.sql, this.#group) - expired);
     if (this.#isPaused) await consumer.pause();
   }
 

@@ -29,8 +29,9 @@ import type { Stream } from "../stream/stream.ts";
 /**
  * A number that is kept for each group. JetStream counts all deliveries, and `unhandled` those that ended without the
  * job being done. The difference is the number of jobs that are done. `expired` counts the jobs that have ended so.
+ * `discarded` is the number of discarded jobs minus that of all expired ones, since a job expires without a write.
  */
-type CountName = "unhandled" | "expired";
+type CountName = "unhandled" | "expired" | "discarded";
 
 /** The end of the subject of a group's lock. Its message is the time at which the lock expires, or 0. */
 const LOCK_SUBJECT_SUFFIX = "lock.consumer";

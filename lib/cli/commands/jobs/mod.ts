@@ -110,7 +110,8 @@ export const command: Command = {
 --state. Without an ACTION, list the work groups and their filters. With only -g, list that group's waiting, running,
 retrying and dead jobs.
 
-Without IDs, wait counts each dead, cancelled or expired job of the group as a failure, until you retry or drop it.
+Without IDs, wait counts each dead, cancelled or expired job of the group as a failure, until you retry or drop it. A
+drop without IDs or --state also clears those that have left the history.
 
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
 of an attempt's output. NATS keeps no attempts and no output.`,

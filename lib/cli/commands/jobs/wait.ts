@@ -1,15 +1,14 @@
 /**
  * `ollie jobs wait`: polls a group until some of its jobs, or all of them, have ended.
  *
- * The status is 0 only if the group shows that the jobs have succeeded. A job that it has forgotten may have been
- * dropped or cancelled, so it counts as a failure.
+ * The status is 0 only if the group has recorded that the jobs have succeeded. It is never inferred from their absence.
  *
  * @module
  */
 import type { DelayedEvents } from "../../../core/bus/delayed.ts";
 import { hasEnded } from "../../../core/work/format.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
-import type { GroupStatus, JobStatus } from "../../../core/work/work.ts";
+import type { JobStatus } from "../../../core/work/work.ts";
 import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError, ERROR_CODES } from "../../../platform/errors/bus_error.ts";
@@ -18,23 +17,17 @@ import { realTime } from "../../../platform/time/clock.ts";
 import { logLine } from "../../output/failure.ts";
 import { type ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
 
-/** First and longest time between two polls of a small group, in milliseconds. */
-const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [25, 500];
+/** Shortest and longest time between two polls, in milliseconds. */
+const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [250, 30_000];
 
-/**
- * Further pause for each job that a poll has counted or listed, in milliseconds. That is over 100 times the poll's CPU
- * time, and about what a fast worker needs for those jobs. So a long backlog hardly delays the result.
- */
-const PAUSE_PER_JOB_MS = 0.1;
-
-/** Longest further pause, in milliseconds. A count includes the backlogs of other groups, which may never shrink. */
-const MAX_BACKLOG_PAUSE_MS = 30_000;
+/** Length of a pause, in durations of a poll. A poll of a group counts the backlog, so its cost has no bound. */
+const PAUSE_FACTOR = 50;
 
 /** Time that the last poll may take after the timeout, in milliseconds. In an outage, a poll may not return. */
 const LAST_POLL_MS = 2000;
 
-/** The result of a poll: the exit status, or else the jobs that are left, in words, and the number that it has read. */
-type Progress = { readonly status: number } | { readonly left: string; readonly readCount: number };
+/** The result of a poll: the exit status, or else the jobs that are left, in words. */
+type Progress = number | string;
 
 /** Options of {@linkcode waitForJobs}. */
 export interface WaitOptions {
@@ -57,8 +50,9 @@ export async function waitForJobs(findGroup: () => Promise<ChosenGroup>, options
   let poll: (() => Promise<Progress>) | undefined;
   const pollOnce = async () => await (poll ??= await createPoll(await findGroup(), options))();
   let isUnavailable = false;
-  for (let pauseMs = MIN_PAUSE_MS;; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-    let progress: Progress = { left: "the bus has not answered", readCount: 0 };
+  for (let lastPollMs = 0;;) {
+    let progress: Progress = "the bus has not answered";
+    const start = realTime.now();
     try {
       progress = await finishBy(deadline + LAST_POLL_MS, pollOnce()) ?? progress;
       isUnavailable = false;
@@ -67,14 +61,16 @@ export async function waitForJobs(findGroup: () => Promise<ChosenGroup>, options
       if (!isUnavailable) logLine(COMMAND_NAME, `${error.message}; trying again`);
       isUnavailable = true;
     }
-    if ("status" in progress) return progress.status;
+    if (typeof progress === "number") return progress;
     const remainingMs = deadline - realTime.now();
     if (remainingMs <= 0) {
-      logLine(COMMAND_NAME, `cannot wait any longer: ${progress.left}; check the workers, or raise --timeout`);
+      logLine(COMMAND_NAME, `cannot wait any longer: ${progress}; check the workers, or raise --timeout`);
       return ERROR_CODES.timeout.exit;
     }
-    const backlogPauseMs = Math.min(PAUSE_PER_JOB_MS * progress.readCount, MAX_BACKLOG_PAUSE_MS);
-    await sleep(Math.min(pauseMs + backlogPauseMs, remainingMs));
+    // A single slow poll, such as the one that connects, must not delay the result.
+    const pollMs = isUnavailable ? 0 : realTime.now() - start;
+    await sleep(Math.min(MIN_PAUSE_MS + PAUSE_FACTOR * Math.min(pollMs, lastPollMs), MAX_PAUSE_MS, remainingMs));
+    lastPollMs = pollMs;
   }
 }
 
@@ -88,67 +84,38 @@ async function finishBy(deadline: number, poll: Promise<Progress>): Promise<Prog
 
 async function createPoll(group: ChosenGroup, { ids, later }: WaitOptions): Promise<() => Promise<Progress>> {
   if (ids.length === 0) return () => pollGroup(group);
-  if (await listHistory(group, "cancelled") === undefined) {
+  await group.groups.jobs(group.name, ["cancelled"]).catch((error) => {
+    if (!hasCode(error, "unsupported")) throw error;
     throw new BusError(
       "unsupported",
       "cannot wait for a job by its id: NATS does not record how a job has ended; " +
         "omit the ids to wait for the whole group, or use ollie request",
     );
-  }
+  });
   const jobs = new AwaitedJobs(group, ids, later);
   return () => jobs.poll();
 }
 
-/** Lists the jobs that have ended in a state. Returns `undefined` on a bus that keeps no such jobs. */
-async function listHistory({ groups, name }: ChosenGroup, state: "cancelled" | "expired") {
-  try {
-    return await groups.jobs(name, [state]);
-  } catch (error) {
-    if (!hasCode(error, "unsupported")) throw error;
-  }
-}
-
-async function pollGroup(group: ChosenGroup): Promise<Progress> {
-  const statuses = await group.groups.list();
-  const status = statuses.find(({ name }) => name === group.name);
+/** Failures from before the wait count, too. The result must not depend on whether the workers were faster. */
+async function pollGroup({ groups, name, listCommand }: ChosenGroup): Promise<Progress> {
+  const status = (await groups.list()).find((status) => status.name === name);
   if (status === undefined) {
     // A hub also leaves out a group that the token may not use. This request reports that.
-    await group.groups.workers(group.name);
-    throw createMissingGroupError(group.name);
+    await groups.workers(name);
+    throw createMissingGroupError(name);
   }
-  const { waiting, running, retrying } = status.jobs;
-  if (waiting + running + retrying === 0) return { status: await reportFailures(group, status) ? 1 : 0 };
-  return {
-    left: `${group.name} has unfinished jobs (waiting: ${waiting}, running: ${running}, retrying: ${retrying})`,
-    readCount: statuses.flatMap(({ jobs }) => Object.values(jobs)).reduce((sum, count) => sum + count),
-  };
-}
-
-/**
- * Reports the jobs of a group that have not succeeded, and returns whether it has any. Those from before the wait
- * count, too, since the result must not depend on whether the workers were faster than the script.
- */
-async function reportFailures(group: ChosenGroup, status: GroupStatus): Promise<boolean> {
-  const cancelled = await listHistory(group, "cancelled");
-  const hasHistory = cancelled !== undefined && status.history !== 0;
-  const counts = {
-    dead: status.jobs.dead,
-    cancelled: cancelled?.filter((job) => !status.coalesce || findReplacement(job) === undefined).length ?? 0,
-    expired: hasHistory && status.expired > 0 ? (await listHistory(group, "expired"))?.length ?? 0 : status.expired,
-  };
-  const failures = Object.entries(counts).filter(([, count]) => count > 0);
-  for (const [state, count] of failures) {
-    const remedy = state === "expired" && !hasHistory
-      ? "a group without a history counts them until it is deleted"
-      : `see ${group.listCommand} --state ${state}, and then ${state === "expired" ? "" : "retry or "}drop them`;
-    logLine(COMMAND_NAME, `${group.name} has jobs that did not succeed (${state}: ${count}); ${remedy}`);
+  const { jobs: { waiting, running, retrying, dead }, discarded = 0 } = status;
+  if (waiting + running + retrying > 0) {
+    return `${name} has unfinished jobs (waiting: ${waiting}, running: ${running}, retrying: ${retrying})`;
   }
-  return failures.length > 0;
-}
-
-/** Returns the id of the job that runs in the place of a cancelled one, in a group that coalesces. */
-function findReplacement({ state, reason }: JobStatus): string | undefined {
-  return state === "cancelled" ? /^replaced by (.+)$/s.exec(reason ?? "")?.[1] : undefined;
+  const report = (count: string, remedy: string) =>
+    logLine(COMMAND_NAME, `${name} has jobs that did not succeed (${count}); ${remedy}`);
+  if (dead > 0) report(`dead: ${dead}`, `see ${listCommand} --state dead, and then retry or drop them`);
+  if (discarded > 0) {
+    const remedy = `retry or drop those that ${listCommand} shows; a drop without ids or --state clears the others`;
+    report(`cancelled or expired: ${discarded}`, remedy);
+  }
+  return dead + discarded > 0 ? 1 : 0;
 }
 
 /** The jobs that a user has named. */
@@ -168,29 +135,23 @@ class AwaitedJobs {
   /** Looks the jobs up in their order, as far as they have ended. */
   async poll(): Promise<Progress> {
     const { groups, name } = this.#group;
-    // While the first job is unfinished, the others may succeed and leave the history.
-    const done = this.#pending.size > 1 ? await groups.jobs(name, ["done"]) : [];
-    for (const { id } of done) this.#pending.delete(id);
     for (const id of this.#pending) {
       const job = await groups.job(name, id);
-      if (job !== undefined && !hasEnded(job.state)) {
-        return { left: `the job ${toSingleLine(id)} is ${job.state}`, readCount: done.length };
-      }
-      const replacement = job && findReplacement(job);
-      if (replacement !== undefined) this.#pending.add(replacement);
+      if (job !== undefined && !hasEnded(job.state)) return `the job ${toSingleLine(id)} is ${job.state}`;
+      if (job?.replacement !== undefined) this.#pending.add(job.replacement);
       else if (job?.state !== "done") {
         logLine(COMMAND_NAME, job ? formatFailure(job) : await this.#explainMissingJob(id));
         this.#hasFailed = true;
       }
       this.#pending.delete(id);
     }
-    return { status: this.#hasFailed ? 1 : 0 };
+    return this.#hasFailed ? 1 : 0;
   }
 
   async #explainMissingJob(id: string): Promise<string> {
     const reason = await this.#later?.read(id) === undefined
-      ? `${this.#group.name} has never had it, or has forgotten how it ended; ` +
-        "check the id, raise the --history of ollie work, or omit the ids to wait for the whole group"
+      ? `${this.#group.name} has never had it, it was dropped, or the bus has removed its event and its result; ` +
+        "check the id, or omit the ids to wait for the whole group"
       : "it is a delayed event, which gets another id when it is due; wait for the whole group after that";
     return `cannot wait for the job ${JSON.stringify(id)}: ${reason}`;
   }

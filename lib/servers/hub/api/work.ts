@@ -74,6 +74,7 @@ export const GROUP = defineModel(
     jobs: describe(v.object(v.entriesFromList(OPEN_JOB_STATES, COUNT)), "Number of jobs in each state."),
     done: describe(COUNT, "Number of jobs that workers have acknowledged."),
     expired: describe(COUNT, "Number of jobs whose events have expired while they waited."),
+    discarded: describeOptional(COUNT, "Number of cancelled and expired jobs that no operator has retried or dropped."),
     oldest: describeOptional(TIME, "Time of the oldest event that is waiting, running or retrying."),
     rate: describeOptional(
       v.nullable(v.object({ jobs: COUNT, periodMs: v.number() })),
@@ -100,6 +101,7 @@ export const JOB = defineModel(
     since: describeOptional(TIME, "Since when it has been running, dead, done, cancelled or expired."),
     due: describeOptional(TIME, "When the next attempt may begin."),
     reason: describeOptional(v.string(), "Why the last attempt has failed."),
+    replacement: describeOptional(v.string(), "Id of the job that runs in its place, in a group that coalesces."),
     preview: describeOptional(v.string(), "In a list with `search`: a part of the payload, if that is text."),
   } satisfies Fields<ListedJob>,
 );

@@ -214,7 +214,8 @@ export class WorkRoutes {
     }
     const groups = requireGroups(context);
     const change = async (ids: readonly string[]) => {
-      const options = { restart, deadOnly: deadOnly || isAll };
+      // The discarded jobs may have topics that a restricted client cannot see.
+      const options = { restart, deadOnly: deadOnly || isAll, clearDiscarded: isAll && !visitor.isRestricted };
       const jobs = action === "cancel" ? groups.cancel(group, ids) : groups[action](group, ids, options);
       return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await jobs });
     };

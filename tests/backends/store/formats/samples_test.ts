@@ -4,7 +4,7 @@ import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { FIRST_FORMAT, FORMAT } from "../../../../lib/backends/store/format.ts";
 import { within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { readTexts } from "../../sqlite/database.ts";
+import { readTexts, runSql } from "../../sqlite/database.ts";
 import { WatchedDisk } from "../watched_disk.ts";
 import { locateBus, MAILS, readTables, STORES, unpackSample } from "./sample.ts";
 
@@ -64,4 +64,19 @@ for (let format = FIRST_FORMAT; format <= FORMAT; format++) {
       assert.deepEqual(new Set(disk.commits), new Set(["synced"]));
     });
   }
+}
+
+for (const coalesce of [true, false]) {
+  Deno.test(`the reason "replaced by ID" of format 8 becomes a field only if the group coalesces (${coalesce})`, async () => {
+    using directory = temporaryDirectory();
+    const { address, file } = unpackSample(8, "database", directory.path);
+    runSql(
+      file,
+      `UPDATE jobs SET reason = 'replaced by newer' WHERE state = 'cancelled';
+      UPDATE groups SET definition = json_set(definition, '$.settings.coalesce', json('${coalesce}'))`,
+    ).close();
+    await using bus = await openRawBus(address, { log() {} });
+    const jobs = await bus.groups?.jobs("send", ["cancelled"]);
+    assert.deepEqual(jobs?.map(({ replacement }) => replacement), [coalesce ? "newer" : undefined]);
+  });
 }

@@ -83,11 +83,11 @@ Deno.test("a group remembers as many done jobs as its history has, and all dead 
   await using jobs = bus.work("g", "a", { history: 3 });
   for (let i = 0; i < 20; i++) await (await takeJob(jobs))[i < 10 ? "fail" : "ack"]();
   assert.deepEqual((await bus.groups.jobs("g", ["done"])).map(({ id }) => id), ids.slice(17));
-  assert.equal(await bus.groups.job("g", ids[16]), undefined);
+  assert.partialDeepStrictEqual(await bus.groups.job("g", ids[16]), { state: "done", topic: "a" });
   const [{ done, jobs: { dead, waiting } }] = await bus.groups.list();
   assert.deepEqual([done, dead, waiting], [10, 10, 0]);
   const attempts = async (id: string) => (await bus.groups.job("g", id))?.attempts.length;
-  assert.deepEqual([await attempts(ids[6]), await attempts(ids[7])], [0, 1]);
+  assert.deepEqual([await attempts(ids[6]), await attempts(ids[7]), await attempts(ids[16])], [0, 1, 0]);
 });
 
 Deno.test("each group remembers the jobs that have ended last, of each state, and counts the others", async () => {

@@ -254,7 +254,7 @@ const WIDENED = `json_set(definition, '$.filters', json('["mail"]'))`;
 
 for (
   const [change, statement] of [
-    ["created", `INSERT INTO groups SELECT 'new', ${WIDENED}, position, 0, 0, clock, 0 FROM groups`],
+    ["created", `INSERT INTO groups SELECT 'new', ${WIDENED}, position, 0, 0, clock, 0, 0 FROM groups`],
     ["widened", `UPDATE groups SET definition = ${WIDENED}`],
   ]
 ) {

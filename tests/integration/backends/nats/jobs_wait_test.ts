@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
+import { checkDiscardedJobs, checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
 import { awaitReady } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import "../../../../lib/backends/nats/mod.ts";
@@ -10,6 +10,11 @@ import "../../../../lib/backends/nats/mod.ts";
 Deno.test("on NATS, ollie jobs wait reports whether all jobs of a group have succeeded", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await checkGroupWait(server.url());
+});
+
+Deno.test("on NATS, ollie jobs wait fails for a cancelled or expired job until a drop", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await checkDiscardedJobs(server.url());
 });
 
 Deno.test("on NATS, ollie jobs -e narrows the jobs of an action", async () => {

@@ -3,11 +3,9 @@ import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
-import { until } from "../../../support/deadline.ts";
+import { checkDiscardedJobs, checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
-import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const KINDS = ["a directory", "SQLite", "a hub"] as const;
@@ -48,17 +46,68 @@ testEachBus("ollie jobs wait reports only on the jobs whose ids it has", async (
   });
 });
 
-testEachBus("ollie jobs wait fails for an id that is forgotten, mistyped or delayed", async (address) => {
+testEachBus("ollie jobs wait fails for discarded jobs that have left the history", async (address) => {
+  await checkDiscardedJobs(address, { history: 0 });
+});
+
+testEachBus("ollie jobs wait knows how a job has ended that has left the history", async (address) => {
   await using bus = await openRawBus(address);
   await using jobs = await awaitReady(bus.work("g", "row", { history: 0 }));
-  const forgotten = await bus.publish("row", "");
+  const done = await bus.publish("row", "");
   await (await takeJob(jobs)).ack();
-  const delayed = await bus.publish("row", "", { due: "2099-01-01T00:00:00Z" });
-  for (const [id, reason] of [[forgotten.id, /forgotten/], ["typo", /never had/], [delayed.id, /delayed/]] as const) {
+  await jobs.return();
+  const cancelled = await bus.publish("row", "");
+  await runAction("cancel", address, cancelled.id);
+  assert.deepEqual(await runAction("wait", address, done.id), { code: 0, stdout: "", stderr: "" });
+  assert.match((await runAction("logs", address, done.id)).stderr, /cannot print the output/);
+  assert.deepEqual(await runAction("wait", address, done.id, cancelled.id), {
+    code: 1,
+    stdout: "",
+    stderr: `ollie jobs: the job ${cancelled.id} is cancelled\n`,
+  });
+});
+
+testEachBus("ollie jobs wait fails for an id that no worker of the group has finished", async (address) => {
+  await using bus = await openRawBus(address);
+  const early = await bus.publish("row", "");
+  await (await awaitReady(bus.work("g", "row", { from: "now" }))).return();
+  const [other, dropped] = [await bus.publish("other", ""), await bus.publish("row", "")];
+  await runAction("drop", address, dropped.id);
+  await using jobs = bus.work("g", "row");
+  await bus.publish("row", "");
+  await (await takeJob(jobs)).ack();
+  for (const id of [early.id, other.id, dropped.id, "typo"]) {
     const { code, stderr } = await runAction("wait", address, id);
     assert.equal(code, 1);
-    assert.match(stderr, reason);
+    assert.match(stderr, /never had/);
   }
+  const delayed = await bus.publish("row", "", { due: "2099-01-01T00:00:00Z" });
+  assert.match((await runAction("wait", address, delayed.id)).stderr, /delayed/);
+});
+
+Deno.test("ollie jobs wait succeeds for the first of more jobs than the default history holds", async () => {
+  using directory = temporaryDirectory();
+  const address = `sqlite:${directory.path}/bus.db`;
+  await using bus = await openRawBus(address);
+  const [first] = await Promise.all(Array.from({ length: 1500 }, () => bus.publish("row", "")));
+  await using jobs = bus.work("g", "row", { sync: false });
+  for (let count = 0; count < 1500; count++) await (await takeJob(jobs)).ack();
+  assert.equal((await runAction("wait", address, first.id)).code, 0);
+});
+
+Deno.test("ollie jobs wait fails for a cancelled job that replaced ones have pushed out of the history", async () => {
+  using directory = temporaryDirectory();
+  const address = `sqlite:${directory.path}/bus.db`;
+  await using bus = await openRawBus(address);
+  await (await awaitReady(bus.work("g", "page", { coalesce: true }))).return();
+  await runAction("cancel", address, (await bus.publish("page", "")).id);
+  const [replaced] = await Promise.all(Array.from({ length: 1500 }, () => bus.publish("page", "")));
+  await using jobs = bus.work("g", "page");
+  await (await takeJob(jobs)).ack();
+  assert.equal((await runAction("wait", address)).code, 1);
+  assert.equal((await runAction("wait", address, replaced.id)).code, 0);
+  await runAction("drop", address);
+  assert.equal((await runAction("wait", address)).code, 0);
 });
 
 Deno.test("ollie jobs wait fails for a cancelled job until it is dropped", async () => {
@@ -86,25 +135,17 @@ Deno.test("ollie jobs wait takes the result of the job that has replaced another
   assert.equal((await runAction("wait", directory.path)).code, 0);
 });
 
-Deno.test("ollie jobs wait remembers a success that leaves the history during the wait", async () => {
+Deno.test("ollie jobs wait fails for a cancelled job whose last failure reads like a replacement", async () => {
   using directory = temporaryDirectory();
-  await using bus = new SqliteBus(`${directory.path}/bus.db`);
-  await using hub = await serveHub(bus, { port: 0 });
-  await using jobs = await awaitReady(bus.work("g", "row", { history: 1 }));
-  const ids = [(await bus.publish("row", "slow")).id, (await bus.publish("row", "fast")).id];
-  const slow = await takeJob(jobs);
+  await using bus = await openRawBus(directory.path);
+  await using jobs = await awaitReady(bus.work("g", "page", { coalesce: true }));
+  const done = await bus.publish("page", "");
   await (await takeJob(jobs)).ack();
-  const findJob = bus.groups.job.bind(bus.groups);
-  let hasPolled = false;
-  using _spy = replaceMethod(bus.groups, "job", (group: string, id: string) => {
-    hasPolled = true;
-    return findJob(group, id);
-  });
-  const waiting = runAction("wait", hub.url, ...ids);
-  await until("the first poll", () => hasPolled);
-  await slow.ack();
-  assert.deepEqual(await waiting, { code: 0, stdout: "", stderr: "" });
-  assert.equal(await findJob("g", ids[1]), undefined);
+  const { id } = await bus.publish("page", "");
+  await (await takeJob(jobs)).retry({ delayMs: 3_600_000, reason: `replaced by ${done.id}` });
+  await runAction("cancel", directory.path, id);
+  assert.equal((await runAction("wait", directory.path, id)).code, 1);
+  assert.equal((await runAction("wait", directory.path)).code, 1);
 });
 
 Deno.test("ollie jobs wait outlasts an outage of the hub", async () => {

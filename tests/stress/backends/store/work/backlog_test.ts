@@ -66,13 +66,13 @@ for (const order of ["none", "topic", "id"] as const) {
   });
 }
 
-testOnDatabase("a SQLite bus records a forgotten job only ahead of its group, until its removal", async (bus, path) => {
+testOnDatabase("a SQLite bus remembers a forgotten job for as long as its event is stored", async (bus, path) => {
   await Promise.all(Array.from({ length: 400 }, () => bus.publish("bulk", "")));
   await finishJobs(bus, 20, { history: 0 });
-  assert.equal(countRows(path, "forgotten"), 0);
+  assert.equal(countRows(path, "forgotten"), 20);
   await bus.publish("urgent", "", { priority: 1 });
   await finishJobs(bus, 1, {});
-  assert.equal(countRows(path, "forgotten"), 1);
+  assert.equal(countRows(path, "forgotten"), 21);
   const { events, unfinished } = await pruneDatabase(path, { keep: 0 });
   assert.deepEqual([events, unfinished, countRows(path, "forgotten")], [21, 380, 0]);
 });
