@@ -71,6 +71,8 @@ const STEPS: readonly Step[] = [
     PRIMARY KEY (topic, name)) STRICT, WITHOUT ROWID;
     INSERT INTO keys SELECT topic, name, id, added, added + iif(long, 345600000, 120000) FROM old_keys;
     DROP TABLE old_keys; CREATE INDEX keys_by_expiry ON keys (expires)`,
+      `CREATE TABLE key_counts (user TEXT, until INTEGER, count INTEGER NOT NULL, PRIMARY KEY (user, until))
+    STRICT, WITHOUT ROWID`,
     ].join(";"),
   },
 ];
