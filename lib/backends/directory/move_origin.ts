@@ -19,6 +19,7 @@ import { FENCE_FILE, formatFence, readFence } from "../store/move/fence.ts";
 import type { MoveOrigin } from "../store/move/move.ts";
 import type { SourceStore } from "../store/move/source.ts";
 import { Producers } from "../store/producers.ts";
+import { SESSION_SCHEMA } from "../store/session_tables.ts";
 import { JOB_SCHEMA } from "../store/work/job_tables.ts";
 import { checkDatabaseFiles, claimDatabase } from "./database_file.ts";
 import { readOrCreateIdentity } from "./identity.ts";
@@ -171,6 +172,6 @@ function isUnused(path: string): boolean {
 /** Returns the tables of a directory that has never had a group, a key or a schedule. */
 function createEmptyLedger(): Sqlite {
   const sql = new Sqlite(":memory:");
-  sql.exec([...JOB_SCHEMA, ...LEDGER_SCHEMA].join(";"));
+  sql.exec([...JOB_SCHEMA, ...SESSION_SCHEMA, ...LEDGER_SCHEMA].join(";"));
   return sql;
 }

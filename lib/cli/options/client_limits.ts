@@ -9,7 +9,8 @@ import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseBytes, parseCount } from "./quantity.ts";
 
-const DEFAULTS = "events=1000,bytes=1M,connections=100,schedules=100,scheduled-bytes=1M,keys=1000000,cpu=50";
+const DEFAULTS =
+  "events=1000,bytes=1M,connections=100,schedules=100,scheduled-bytes=1M,keys=1000000,sessions=1000,cpu=50";
 
 /** The definition of `--limit`, for the help and the parser. */
 export const LIMIT_OPTION = {
@@ -31,6 +32,7 @@ const WORDS = new Map<string, readonly [keyof ClientLimits, typeof parseBytes]>(
   ["schedules", ["schedules", parseCount]],
   ["scheduled-bytes", ["scheduledBytes", parseBytes]],
   ["keys", ["keys", parseCount]],
+  ["sessions", ["sessions", parseCount]],
   ["cpu", ["cpu", parseCount]],
 ]);
 

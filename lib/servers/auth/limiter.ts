@@ -25,6 +25,7 @@ const LIMIT_RULES: OptionRules<ClientLimits> = {
   schedules: NUMBER,
   scheduledBytes: NUMBER,
   keys: NUMBER,
+  sessions: NUMBER,
   cpu: NUMBER,
 };
 
@@ -36,6 +37,7 @@ const LIMITS = {
   schedules: ["schedules", "pending schedules"],
   scheduledBytes: ["scheduled-bytes", "bytes in pending schedules"],
   keys: ["keys", "lasting keys"],
+  sessions: ["sessions", "stored MQTT sessions"],
   cpu: ["cpu", "percent of the server's time"],
 } as const satisfies Record<keyof ClientLimits, unknown>;
 
@@ -86,6 +88,7 @@ export class ClientLimiter {
       schedules: 100,
       scheduledBytes: bytes,
       keys: 1_000_000,
+      sessions: 1000,
       cpu: 50,
     };
     this.#defaults = resolveLimits(options, defaults);

@@ -56,6 +56,12 @@ export interface ClientLimits {
    */
   readonly keys?: number | undefined;
   /**
+   * Maximum number of the user's MQTT sessions that the bus stores.
+   *
+   * @default {1000}
+   */
+  readonly sessions?: number | undefined;
+  /**
    * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
    * user's connections together get as many turns as one other client.
    *
@@ -193,6 +199,16 @@ export class Usage {
     if (keyForMs <= DEFAULT_KEY_FOR_MS || this.#limits.keys === Infinity) return undefined;
     // The count outlives an erasure, so it must not have the name.
     return { user: hashScheduleKey("", this.#name), limit: this.#limits.keys };
+  }
+
+  /** Maximum number of the user's stored sessions. */
+  get maxSessions(): number {
+    return this.#limits.sessions;
+  }
+
+  /** Counts that the bus has refused a session of the user, and returns the error for the client. */
+  recordFullSessions(): LimitError {
+    return new LimitError(`cannot keep a session: ${this.#recordHit("sessions", "connect with a clean session")}`);
   }
 
   /** Counts that the bus has refused a key of the user, and returns the error for the client. */

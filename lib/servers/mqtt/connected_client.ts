@@ -8,10 +8,10 @@ import type { SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
-import type { SharedFeeds } from "./feed.ts";
 import type { PacketStream } from "./packet_stream.ts";
 import type { Router } from "./router.ts";
-import type { MqttSession } from "./sessions.ts";
+import type { MqttSession } from "./session.ts";
+import type { SharedFeeds } from "./shared_feeds.ts";
 
 /** The parts of the server that all clients share. */
 export interface ClientHost {
@@ -56,6 +56,8 @@ export interface ConnectedClient {
   readonly session: MqttSession;
   /** Waits until its rates allow an event. Resolves with `false` if the connection closes first. */
   readonly throttle: (event: BatchEvent) => Promise<boolean>;
+  /** Saves a stored session. The packets that are queued from now on are written only once it is on the disk. */
+  readonly saveSession: () => void;
   /** Closes the connection because of an error. */
   readonly fail: (error: unknown) => Promise<void>;
 }

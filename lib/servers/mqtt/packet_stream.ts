@@ -77,6 +77,8 @@ export class PacketStream {
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #writing: Promise<void> | undefined;
+  /** The promise for which the queued packets wait. */
+  #hold: Promise<void> | undefined;
 
   /** @param drop closes the connection, for a reason */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
@@ -207,6 +209,21 @@ export class PacketStream {
     return this.#queuedBytes > HIGH_WATER_BYTES || this.#queue.length > HIGH_WATER_PACKETS ? this.#writing : undefined;
   }
 
+  /**
+   * Writes the packets that are queued from now on only once a promise has resolved. If it rejects, each write does.
+   * The promises of successive calls must settle in their order.
+   */
+  holdWrites(hold: Promise<void>): void {
+    this.#hold = hold;
+    hold.then(() => this.#hold === hold && (this.#hold = undefined), () => {});
+  }
+
+  /** Writes an answer, and waits only if many bytes are queued. So the answers to many packets share a sync. */
+  async answer(packet: Mqtt.Packet): Promise<void> {
+    this.send(packet).catch(() => this.close());
+    await this.backpressure;
+  }
+
   /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */
   send(packet: Mqtt.Packet): Promise<void> {
     const bytes = encodePacket(packet, this.dialect);
@@ -260,6 +277,7 @@ export class PacketStream {
     const { unread } = this.#options;
     if (chunk.length > MAX_UNBUDGETED_BYTES) unread.reserve(chunk, chunk.length, this.#memoryOwner);
     try {
+      if (this.#hold !== undefined) await this.#hold;
       for (let written = 0; written < chunk.length;) {
         this.writingSince = realTime.now();
         // A full budget drops the chunk that is read least, and disconnects its readers.

@@ -1,5 +1,5 @@
 /**
- * Publishes the messages of a client, and acknowledges each once the bus has it. Also publishes its will.
+ * Publishes the messages of a client, and acknowledges each once the bus has it.
  *
  * @module
  */
@@ -7,21 +7,19 @@ import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic, TopicError } from "../../core/event/topic.ts";
-import { Client, LARGE_MESSAGE_BYTES, runFor } from "../../platform/async/fair_share.ts";
+import { LARGE_MESSAGE_BYTES } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
-import { errorMessage, toError } from "../../platform/runtime/errors.ts";
+import { toError } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
 import { LimitError } from "../auth/usage.ts";
-import type { Visitor } from "../auth/visitor.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { IncomingPublish } from "./packet_stream.ts";
-import type { Will } from "./sessions.ts";
 
 /**
  * Maximum bytes of a client's messages that the bus has not answered. Beyond that, the server does not read from the
@@ -53,34 +51,6 @@ export function toEvent(message: Message, { hasHeaders }: Capabilities, origin?:
 /** Converts an error to the one that the client receives, as {@linkcode toMqttError} does. */
 export function toRefusal(error: unknown): MqttError | undefined {
   return error instanceof LimitError ? new MqttError(Reason.quotaExceeded, error.message) : toMqttError(error);
-}
-
-/**
- * Prepares the will of a client. It may wait for a day, so it does not keep the connection in memory.
- *
- * @param packet the CONNECT
- * @param logIn finds the client when the will is due, or throws if its token is not valid any more
- * @returns `undefined` if the client has no will
- */
-export function createWill(
-  { will, length = 0 }: Mqtt.IConnectPacket,
-  { host: { capabilities, report }, id, session }: ConnectedClient,
-  logIn: () => Promise<Visitor>,
-): Will | undefined {
-  return will && {
-    delayMs: (will.properties?.willDelayInterval ?? 0) * 1000,
-    bytes: length + estimateMessageBytes(will),
-    async publish() {
-      try {
-        // The caller may run for another client, whose account the login would change.
-        const visitor = await runFor(new Client(), logIn);
-        const event = toEvent(will, capabilities, session.hasUsedNoLocal ? id : undefined);
-        unwrapResult((await visitor.run(() => visitor.publish([event], { isCharged: true })))[0]);
-      } catch (error) {
-        report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
-      }
-    },
-  };
 }
 
 /** Publishes for one client. */
@@ -125,7 +95,7 @@ export class MqttPublisher {
     if (publishing === undefined) {
       const event = packet.refusal ?? this.#readEvent({ ...packet, topic });
       if (!(event instanceof Error) && !await throttle(event)) return;
-      publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
+      publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event, qos === 2 ? id : undefined);
       if (packets.dialect.protocolVersion === 4) {
         publishing = publishing.catch((error) => {
           if (error !== event && !isLastingRefusal(error)) throw error;
@@ -173,9 +143,17 @@ export class MqttPublisher {
     host.logDroppedMessage(`${client} ${toRefusal(error)?.reason}`, toPrintable(line));
   }
 
-  async #addToBatch(event: BatchEvent): Promise<Published> {
-    const index = this.#batch.push(event) - 1;
-    return unwrapResult((await this.#results.promise)[index]);
+  /** @param packetId the identifier of a message with quality of service 2 */
+  async #addToBatch(event: BatchEvent, packetId: number | undefined): Promise<Published> {
+    const { storage } = this.#client.session;
+    const producer = packetId === undefined ? undefined : storage?.producer.numberMessage(packetId);
+    const index = this.#batch.push(producer ? { ...event, options: { ...event.options, producer } } : event) - 1;
+    const published = unwrapResult((await this.#results.promise)[index]);
+    if (packetId !== undefined) {
+      storage?.producer.settle(packetId);
+      storage?.markChanged();
+    }
+    return published;
   }
 
   /** Publishes the messages that wait for the next one. Call it before the connection pauses or closes. */
@@ -184,7 +162,10 @@ export class MqttPublisher {
     const batch = this.#batch.splice(0);
     const results = this.#results;
     this.#results = Promise.withResolvers();
-    this.submitted = this.submitted.then(() => this.#submit(batch, results.resolve));
+    const saved = batch.some(({ options }) => options?.producer) ? this.#client.session.storage?.save() : undefined;
+    const earlier = this.submitted;
+    const ready = saved === undefined ? earlier : saved.finally(() => earlier);
+    this.submitted = ready.then(() => this.#submit(batch, results.resolve), results.reject);
   }
 
   /** Resolves once the bus has been given a batch, or all of it is refused. */
@@ -203,7 +184,10 @@ export class MqttPublisher {
   async release(messageId: number): Promise<void> {
     const { session, packets } = this.#client;
     const reasonCode = session.awaitingPubrel.delete(messageId) ? Reason.success : Reason.packetIdentifierNotFound;
-    await packets.send({ cmd: "pubcomp", messageId, reasonCode });
+    session.storage?.producer.settle(messageId);
+    // After the PUBCOMP, the client may use the identifier for a new message.
+    this.#client.saveSession();
+    await packets.answer({ cmd: "pubcomp", messageId, reasonCode });
   }
 
   /** Returns the topic name of a message. A message with a name and an alias defines the alias. */
@@ -254,7 +238,7 @@ function isLastingRefusal(error: unknown): boolean {
 }
 
 /** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */
-function estimateMessageBytes({ payload, properties }: Message): number {
+export function estimateMessageBytes({ payload, properties }: Message): number {
   const texts = Object.entries(properties?.userProperties ?? {}).flat(2);
   return texts.reduce(
     (sum, text) => sum + text.length + EVENT_OVERHEAD_BYTES / 2,

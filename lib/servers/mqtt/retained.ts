@@ -16,7 +16,7 @@ import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
 import { type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
-import type { LiveEvent, RetainedRequest, SessionSubscription } from "./sessions.ts";
+import type { LiveEvent, RetainedRequest, SessionSubscription } from "./session.ts";
 import { reserveEvent } from "./stored_range.ts";
 
 /** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
@@ -185,5 +185,5 @@ export class RetainedSender implements Sender {
 
 /** Whether there is an event, and it is after a mark. The count of a stored one may be too low, so its time helps. */
 function isAfter(event: LiveEvent | undefined, { count, maxTime }: Mark): boolean {
-  return event !== undefined && (event.count >= count || event.time > maxTime);
+  return event !== undefined && (event.count >= count || (event.count >= 0 && event.time > maxTime));
 }

@@ -17,9 +17,9 @@ const NO_ROUTES: ReadonlyMap<RouteTarget, readonly Route[]> = new Map();
 
 /** A point between two events that the router has read. Unlike positions, marks can be compared. */
 export interface Mark {
-  /** Number of events that the router has read before it. */
+  /** Number of events that the router has read before it. The marks of a stored session are negative, in their order. */
   readonly count: number;
-  /** The latest time among those events. */
+  /** The latest time among those events. It says nothing about the events that a stored session has missed. */
   readonly maxTime: string;
   /** Its position, if the bus has positions. */
   readonly position: Position | undefined;
@@ -40,7 +40,9 @@ export interface Route {
   /** The count of the mark up to which it has had QoS 1 or 2. Only those events are kept for an absent client. */
   keptUntil: number;
   /** Where its events begin; `undefined` until the router has it. With QoS 0, each return moves it on. */
-  start?: Mark;
+  start?: Mark | undefined;
+  /** Where its events end, if the client has unsubscribed. */
+  end?: Mark;
 }
 
 /** An event of a feed. */

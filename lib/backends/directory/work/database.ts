@@ -49,6 +49,7 @@ import { realTime } from "../../../platform/time/clock.ts";
 import { FORMAT, FORMAT_VIEW, migrate } from "../../store/format.ts";
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
+import { SESSION_SCHEMA } from "../../store/session_tables.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_tables.ts";
 import {
@@ -66,6 +67,7 @@ export const DATABASE_FILE = "groups.db";
 /** The tables. Each change needs a step in `store/format.ts`. `publish/staged_events.ts` explains `staged`. */
 const SCHEMA = [
   ...JOB_SCHEMA,
+  ...SESSION_SCHEMA,
   ...LEDGER_SCHEMA,
   "CREATE TABLE staged (id INTEGER PRIMARY KEY AUTOINCREMENT, sync INTEGER NOT NULL, files TEXT NOT NULL) STRICT",
   FORMAT_VIEW,

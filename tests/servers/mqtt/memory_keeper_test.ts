@@ -1,27 +1,27 @@
 import assert from "node:assert/strict";
-import { Sessions } from "../../../lib/servers/mqtt/sessions.ts";
+import { MemoryKeeper } from "../../../lib/servers/mqtt/memory_keeper.ts";
 import { secondsLater } from "../../support/clock.ts";
 
-const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
+const owner = { takeOver: () => Promise.reject(new Error("the session is free")) };
 
 /** Opens a session, and returns whether it was there. */
-async function isKept(sessions: Sessions, name: string, lifetimeMs = 60_000): Promise<boolean> {
-  const { session, isPresent } = await sessions.open(name, OWNER, { isClean: false, lifetimeMs });
+async function isKept(sessions: MemoryKeeper, name: string, lifetimeMs = 60_000): Promise<boolean> {
+  const { session, isPresent } = await sessions.open(name, { owner, isClean: false, lifetimeMs });
   await sessions.release(name, session);
   return isPresent;
 }
 
 Deno.test("a session is kept as long as its client wants", async () => {
-  const sessions = new Sessions(10);
+  const sessions = new MemoryKeeper(10, () => Promise.resolve());
   assert.equal(await isKept(sessions, "a"), false);
   assert.equal(await isKept(sessions, "a", 0), true);
   assert.equal(await isKept(sessions, "a"), false);
-  const { isPresent } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 0 });
+  const { isPresent } = await sessions.open("a", { owner, isClean: true, lifetimeMs: 0 });
   assert.equal(isPresent, false);
 });
 
 Deno.test("a session expires its lifetime after its last connection, also between two sweeps", async () => {
-  const sessions = new Sessions(10);
+  const sessions = new MemoryKeeper(10, () => Promise.resolve());
   for (const [seconds, expected] of [[0, false], [50, true], [100, true], [170, false]] as const) {
     using _ = secondsLater(seconds);
     assert.equal(await isKept(sessions, "a"), expected, `after ${seconds} s`);
@@ -29,7 +29,7 @@ Deno.test("a session expires its lifetime after its last connection, also betwee
 });
 
 Deno.test("the oldest sessions are removed if there are too many", async () => {
-  const sessions = new Sessions(2);
+  const sessions = new MemoryKeeper(2, () => Promise.resolve());
   for (const name of ["a", "b", "c"]) await isKept(sessions, name);
   assert.equal(await isKept(sessions, "b"), true);
   assert.equal(await isKept(sessions, "a"), false);
@@ -37,7 +37,7 @@ Deno.test("the oldest sessions are removed if there are too many", async () => {
 });
 
 Deno.test("the sessions of one user do not displace that of another", async () => {
-  const sessions = new Sessions(5);
+  const sessions = new MemoryKeeper(5, () => Promise.resolve());
   // A session that returns counts once, and a space in a client identifier makes no new user.
   for (const name of ["ann a", "ann b", "ann b", "ann b", "eve a a", "eve b b", "eve c c", "eve d d", "eve e e"]) {
     await isKept(sessions, name);
@@ -46,9 +46,9 @@ Deno.test("the sessions of one user do not displace that of another", async () =
 });
 
 Deno.test("if a kept session shrinks, the limit counts only what is left of it", async () => {
-  const sessions = new Sessions(4);
+  const sessions = new MemoryKeeper(4, () => Promise.resolve());
   for (let round = 0; round < 10; round++) {
-    const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 1000 });
+    const { session } = await sessions.open("a", { owner, isClean: true, lifetimeMs: 1000 });
     for (let id = 1; id <= 3; id++) session.awaitingPubrel.set(id, Promise.reject(new Error("refused")));
     for (const publishing of session.awaitingPubrel.values()) publishing.catch(() => {});
     await sessions.release("a", session);
@@ -59,28 +59,32 @@ Deno.test("if a kept session shrinks, the limit counts only what is left of it",
   assert.equal(await isKept(sessions, "b"), true);
 });
 
+async function tickLater(sessions: MemoryKeeper, seconds: number): Promise<void> {
+  using _ = secondsLater(seconds);
+  await sessions.tick();
+}
+
 for (const [delayMs, lifetimeMs] of [[60_000, 600_000], [600_000, 60_000]]) {
   Deno.test(`a will with a delay of ${delayMs} ms in a session of ${lifetimeMs} ms is due after the shorter`, async () => {
-    const sessions = new Sessions(10);
     let published = 0;
-    const will = { delayMs, bytes: 0, publish: () => Promise.resolve(void published++) };
-    const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs });
-    const before = Date.now();
+    const sessions = new MemoryKeeper(10, () => Promise.resolve(published++));
+    const will = { delayMs, bytes: 0 };
+    const { session } = await sessions.open("a", { owner, isClean: true, lifetimeMs });
     await sessions.release("a", session, will);
-    await sessions.expire(before + 59_999);
+    await tickLater(sessions, 50);
     assert.equal(published, 0);
-    await sessions.expire(Date.now() + 60_000);
+    await tickLater(sessions, 60);
     assert.equal(published, 1);
-    await sessions.expire(Infinity);
+    await sessions.close();
     assert.equal(published, 1);
   });
 }
 
 Deno.test("a will that is too large to wait is published at once", async () => {
-  const sessions = new Sessions(10);
   let published = 0;
-  const will = { delayMs: 60_000, bytes: 64_000, publish: () => Promise.resolve(void published++) };
-  const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 60_000 });
+  const sessions = new MemoryKeeper(10, () => Promise.resolve(published++));
+  const will = { delayMs: 60_000, bytes: 64_000 };
+  const { session } = await sessions.open("a", { owner, isClean: true, lifetimeMs: 60_000 });
   await sessions.release("a", session, will);
   assert.equal(published, 1);
 });

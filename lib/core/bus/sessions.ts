@@ -1,0 +1,117 @@
+/**
+ * The sessions of MQTT clients that a bus stores. A session has no messages, since the bus has the events. Only the
+ * MQTT server reads the texts that stand for its state, its subscriptions and its will.
+ *
+ * @module
+ */
+import type { Position } from "./position/position.ts";
+
+/** The name of a session. */
+export interface SessionName {
+  /** The name of the client's token; empty if it has none. */
+  readonly user: string;
+  /** The client identifier. */
+  readonly client: string;
+}
+
+/** A session that outlasts its connections, as an operator sees it. */
+export interface SessionStatus extends SessionName {
+  /** The topic filters, as the client has written them. */
+  readonly filters: readonly string[];
+  /** When the client has disconnected; missing while it is connected. */
+  readonly disconnected?: string;
+  /** When the session ends; missing while its client is connected, and if it has no time limit. */
+  readonly expires?: string;
+}
+
+/** The sessions of a bus. All servers of the bus share them. */
+export interface SessionStore {
+  /** Lists the sessions that outlast their connections, by name. */
+  list(): Promise<SessionStatus[]>;
+  /** Deletes a session with its will. Returns whether it existed. */
+  delete(name: SessionName): Promise<boolean>;
+  /** Returns the store as one server uses it. */
+  addServer(): SessionServer;
+}
+
+/** The message that a server publishes for a client whose connection has broken. */
+export interface StoredWill {
+  /** The event, as a text of the server. */
+  readonly event: string;
+  /** How long the will waits for the client to return, in milliseconds. */
+  readonly delayMs: number;
+}
+
+/** A will that a server must publish. */
+export interface DueWill extends SessionName, Pick<StoredWill, "event"> {
+  /** The lease of the connection that has left the will. */
+  readonly lease: string;
+}
+
+/** A topic filter of a session. */
+export interface StoredSubscription {
+  /** The filter, as the client has written it. */
+  readonly filter: string;
+  /** The options, as a text of the server. */
+  readonly options: string;
+  /** The name of a shared subscription, whose position the store keeps while any session names it. */
+  readonly share?: string | undefined;
+}
+
+/** The request of a connection for its session. */
+export interface SessionRequest extends SessionName {
+  /** Identifies the connection. Only the last one that has opened a session can change it. */
+  readonly lease: string;
+  /** Whether to end the session that the client has had. */
+  readonly isClean: boolean;
+  /** How long the session outlasts its connection, in milliseconds; `Infinity` for no limit. */
+  readonly lifetimeMs: number;
+  /** The will of the connection. */
+  readonly will: StoredWill | undefined;
+  /** Maximum number of the user's sessions that outlast their connections. */
+  readonly maxSessions: number;
+}
+
+/** A session that a client resumes. */
+export interface StoredSession {
+  /** The state, unless the session has never been saved. */
+  readonly state: string | undefined;
+  /** The subscriptions. */
+  readonly subscriptions: readonly StoredSubscription[];
+}
+
+/** The changes of a session. */
+export interface SessionChange extends SessionName, Pick<SessionRequest, "lease"> {
+  /** The whole state. */
+  readonly state: string;
+  /** The subscriptions that are new or have changed. */
+  readonly subscriptions: readonly StoredSubscription[];
+  /** The filters of the subscriptions that have ended. */
+  readonly unsubscribed: readonly string[];
+  /** Set if the connection has closed. */
+  readonly release?: Pick<SessionRequest, "lifetimeMs" | "will"> | undefined;
+}
+
+/** The sessions, as one server uses them. Once it is disposed of or its process ends, its connections count as broken. */
+export interface SessionServer extends Disposable {
+  /** Returns the will of an earlier connection, if that must be published before a client opens its session. */
+  findDueWill(request: SessionRequest): Promise<DueWill | undefined>;
+  /**
+   * Gives a session to a connection, and waits for the disk.
+   *
+   * @returns the session that the client has had; `"full"` if the user may have no further one
+   */
+  open(request: SessionRequest): Promise<StoredSession | "new" | "full">;
+  /**
+   * Stores changes of sessions and the positions of shared subscriptions, in one transaction.
+   *
+   * @returns for each change, whether its connection still had the session. Otherwise it has changed nothing
+   */
+  save(changes: readonly SessionChange[], shares: ReadonlyMap<string, Position>, sync: boolean): Promise<boolean[]>;
+  /** Returns the position of a shared subscription, if a session has it. */
+  readShare(name: string): Promise<Position | undefined>;
+  /** Releases the sessions of dead servers, and deletes some expired ones. Returns some of the wills that are due. */
+  sweep(): Promise<DueWill[]>;
+  /** Deletes a will that is published. */
+  deleteWill(will: DueWill): Promise<void>;
+}
