@@ -111,6 +111,7 @@ class StoredSessionServer implements SessionServer {
   ): Promise<boolean[]> {
     const upsert =
       `INSERT OR REPLACE INTO shares SELECT ?1, ?2 WHERE EXISTS (SELECT 1 FROM subscriptions WHERE share = ?1)`;
+    if (sync) await useDatabase(this.#host, () => this.#host.syncPositions?.());
     const results = await changeDatabase(this.#host, (sql) => {
       const results = changes.map((change) => saveSession(sql, change));
       for (const [name, position] of shares) sql.run(upsert, name, position);

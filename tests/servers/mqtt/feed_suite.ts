@@ -77,6 +77,22 @@ export function testFeeds(name: string, openBus: (resources: AsyncDisposableStac
     assert.deepEqual([await second.ping(), server.log], [0, []]);
   });
 
+  Deno.test(`on ${name}, UNSUBSCRIBE keeps the queued messages that a newer filter covers`, async () => {
+    await using server = await start();
+    using first = await server.connect();
+    for (const filter of ["door", "oven/start"]) await first.subscribe(filter);
+    await first.disconnect();
+    const before = await publishNumbers(server.bus, 0, 60);
+    await server.settle();
+    using second = await server.connect();
+    await second.subscribe("oven/#");
+    await second.send({ cmd: "unsubscribe", messageId: 9, unsubscriptions: ["oven/start"] });
+    await second.next("unsuback");
+    const after = await publishNumbers(server.bus, 60, 6);
+    const expected = [...before.filter((number) => findTopic(number) !== "oven/set/mode"), ...after];
+    assert.deepEqual(await takeNumbers(second, expected.length), expected);
+  });
+
   Deno.test(`on ${name}, an MQTT client that is behind receives only the events of its present filters`, async () => {
     await using server = await start();
     using first = await server.connect();

@@ -25,6 +25,8 @@ export class PacketClient implements Disposable {
   isSessionPresent = false;
   /** The prefix of its reply topics, if it has asked for that. */
   responseInformation: string | undefined;
+  /** The Reason String of its CONNACK. */
+  connackReason: string | undefined;
 
   private constructor(connection: Deno.Conn, protocolVersion: number) {
     this.#connection = connection;
@@ -43,6 +45,7 @@ export class PacketClient implements Disposable {
     onFailure.move();
     client.isSessionPresent = sessionPresent;
     client.responseInformation = properties?.responseInformation;
+    client.connackReason = properties?.reasonString;
     return client;
   }
 

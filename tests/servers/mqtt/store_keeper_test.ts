@@ -1,0 +1,238 @@
+/** The sessions and wills that a bus stores: through restarts of a server, and between two servers. */
+import assert from "node:assert/strict";
+import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { ClientLimiter, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
+import { secondsLater } from "../../support/clock.ts";
+import { until } from "../../support/deadline.ts";
+import { recordSteps } from "../../support/disk_steps.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { type Connect, DURABLE, PacketClient } from "./packet_client.ts";
+import { serveDirectory, serveMemory } from "./served_directory.ts";
+
+const YEAR_SECONDS = 365 * 86_400;
+const WILL = { topic: "status", payload: "offline", qos: 1 } as const;
+const DELAYED_WILL = { ...WILL, properties: { willDelayInterval: 60 } };
+
+/** A bus whose server a test can replace. */
+class Scene extends AsyncDisposableStack {
+  bus!: RawBus;
+  server!: Awaited<ReturnType<typeof serveMqtt>>;
+
+  /** Starts a server, and leaves the last one running. */
+  async addServer(options: ServeMqttOptions = {}): Promise<void> {
+    this.server = this.use(await serveMqtt(this.bus, { port: 0, log() {}, ...options }));
+  }
+
+  async restart(options?: ServeMqttOptions): Promise<void> {
+    await this.server.close();
+    await this.addServer(options);
+  }
+
+  async connect(fields: Connect = DURABLE): Promise<PacketClient> {
+    return this.use(await PacketClient.connect(this.server.url, fields));
+  }
+
+  /** Subscribes, and disconnects. */
+  async sleep(filter: string, fields: Connect = DURABLE): Promise<void> {
+    const client = await this.connect(fields);
+    await client.subscribe(filter);
+    await client.disconnect();
+  }
+
+  listTexts(topic: string): Promise<string[]> {
+    return Array.fromAsync(this.bus.subscribe(topic, { from: "start", until: "now" }), (event) => event.text());
+  }
+}
+
+/** Runs a test on a SQLite bus. A directory has the same tables, and the suite of feeds runs on both. */
+function test(name: string, run: (scene: Scene) => Promise<void>): void {
+  Deno.test(name, async () => {
+    using directory = temporaryDirectory();
+    await using scene = new Scene();
+    scene.bus = scene.use(await openRawBus(`sqlite:${directory.path}/bus.db`));
+    await scene.addServer();
+    await run(scene);
+  });
+}
+
+test("a session of version 3.1.1 gets its messages after a restart and a year", async (scene) => {
+  const fields = { clientId: "door", clean: false, protocolVersion: 4 } as const;
+  await scene.sleep("cmd/#", fields);
+  await scene.bus.publish("cmd.door", "before");
+  await scene.server.close();
+  await scene.bus.publish("cmd.door", "meanwhile");
+  using _ = secondsLater(YEAR_SECONDS);
+  await scene.addServer();
+  const client = await scene.connect(fields);
+  assert.deepEqual([client.isSessionPresent, await client.texts(2)], [true, ["before", "meanwhile"]]);
+});
+
+test("a session of version 5 ends after the time that its client has asked for", async (scene) => {
+  const fields = { ...DURABLE, properties: { sessionExpiryInterval: YEAR_SECONDS } };
+  for (const [years, isPresent] of [[0, false], [0.9, true], [2, false]] as const) {
+    using _ = secondsLater(years * YEAR_SECONDS);
+    const client = await scene.connect(fields);
+    assert.equal(client.isSessionPresent, isPresent);
+    await client.disconnect();
+  }
+});
+
+test("a clean start ends the stored session", async (scene) => {
+  await scene.sleep("a");
+  await (await scene.connect({ clientId: DURABLE.clientId })).disconnect();
+  assert.deepEqual(await scene.bus.sessions?.list(), []);
+});
+
+test("a session gets a missed event that is dated after the present", async (scene) => {
+  await scene.sleep("a");
+  await scene.bus.publish("a", "ahead", { time: "2999-01-01T00:00:00.000000000Z" });
+  await scene.restart();
+  assert.deepEqual(await (await scene.connect()).texts(1), ["ahead"]);
+});
+
+test("the exchanges with QoS 2 go on after a restart, in both directions", async (scene) => {
+  const first = await scene.connect();
+  await first.subscribe("a");
+  for (const text of ["received", "open"]) await first.publish("a", text, { qos: 2 });
+  const [received, open] = [await first.next("publish"), await first.next("publish")];
+  await first.send({ cmd: "pubrec", messageId: received.messageId, reasonCode: 0 });
+  await first.next("pubrel");
+  await first.send({ cmd: "pubrel", messageId: 2, reasonCode: 0 });
+  await first.next("pubcomp");
+  await scene.restart();
+
+  const second = await scene.connect();
+  assert.equal((await second.next("pubrel")).messageId, received.messageId);
+  assert.equal((await second.next("publish")).messageId, open.messageId);
+  await second.publish("a", "open", { qos: 2, messageId: 3, dup: true });
+  await second.publish("a", "new", { qos: 2, messageId: 2 });
+  assert.deepEqual(await scene.listTexts("a"), ["received", "open", "new"]);
+});
+
+test("a route keeps its start and its end through a restart", async (scene) => {
+  const fields = { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } };
+  const first = await scene.connect(fields);
+  await first.subscribe("cmd/door");
+  await first.disconnect();
+  for (const name of ["door", "lamp", "door"]) await scene.bus.publish(`cmd.${name}`, `old ${name}`);
+  const second = await scene.connect(fields);
+  await second.subscribe("cmd/+");
+  await second.send({ cmd: "unsubscribe", messageId: 9, unsubscriptions: ["cmd/door"] });
+  await second.next("unsuback");
+  await scene.restart();
+  await scene.bus.publish("cmd.lamp", "new lamp");
+  assert.deepEqual(await (await scene.connect()).texts(3), ["old door", "old door", "new lamp"]);
+});
+
+test("a sleeping client of a shared subscription gets only what the others have left", async (scene) => {
+  await scene.sleep("$share/s/a");
+  await scene.bus.publish("a", "taken");
+  await scene.restart();
+  const other = await scene.connect({});
+  await other.subscribe("$share/s/a");
+  assert.deepEqual(await other.texts(1), ["taken"]);
+  await other.disconnect();
+  await scene.restart();
+  await scene.bus.publish("a", "left");
+  assert.deepEqual(await (await scene.connect()).texts(1), ["left"]);
+});
+
+test("after a restart, a session gets only what its user's token allows", async (scene) => {
+  const fields = { ...DURABLE, username: "u", password: "s3cret" };
+  await scene.restart({ tokens: await Tokens.parse("s3cret ann sub=a sub=b") });
+  for (const filter of ["a", "b"]) await scene.sleep(filter, fields);
+  for (const topic of ["a", "b"]) await scene.bus.publish(topic, topic);
+  await scene.restart({ tokens: await Tokens.parse("s3cret ann sub=b\nother bob sub=a sub=b") });
+  assert.equal((await scene.connect({ ...fields, password: "other" })).isSessionPresent, false);
+  assert.deepEqual(await (await scene.connect(fields)).texts(1), ["b"]);
+});
+
+test("at a user's limit, a new session is refused, and the others stay", async (scene) => {
+  const tokens = await Tokens.parse("s3cret ann sub=a\nother bob sub=a");
+  await scene.restart({ tokens, limiter: new ClientLimiter({ sessions: 1 }) });
+  const fields = { ...DURABLE, username: "u", password: "s3cret" };
+  await scene.sleep("a", fields);
+  await assert.rejects(scene.connect({ ...fields, clientId: "second" }), { actual: 0x97 });
+  await scene.connect({ ...fields, clientId: "clean", clean: true, properties: {} });
+  await scene.connect({ ...fields, password: "other" });
+  assert.equal((await scene.connect(fields)).isSessionPresent, true);
+});
+
+test("a server changes no session that another server has taken over", async (scene) => {
+  const stale = await scene.connect({ ...DURABLE, will: DELAYED_WILL });
+  await stale.subscribe("a");
+  const firstServer = scene.server;
+  await scene.addServer();
+  const moved = await scene.connect();
+  await moved.subscribe("b");
+  await stale.send({ cmd: "unsubscribe", messageId: 9, unsubscriptions: ["a"] });
+  assert.notEqual((await stale.nextOfAnyType())?.cmd, "unsuback");
+  await firstServer.close();
+  using _ = secondsLater(100);
+  await scene.restart();
+  assert.deepEqual((await scene.bus.sessions?.list())?.map(({ filters }) => filters), [["a", "b"]]);
+  assert.deepEqual(await scene.listTexts("status"), []);
+});
+
+test("a will is published once when its client moves to another server", async (scene) => {
+  await scene.connect({ ...DURABLE, will: WILL });
+  const firstServer = scene.server;
+  await scene.addServer();
+  await (await scene.connect()).publish("status", "online");
+  await firstServer.close();
+  assert.deepEqual(await scene.listTexts("status"), ["offline", "online"]);
+});
+
+test("a server that stops publishes the wills of its clients", async (scene) => {
+  await scene.connect({ will: WILL });
+  await scene.server.close();
+  assert.deepEqual(await scene.listTexts("status"), ["offline"]);
+});
+
+test("a will keeps its delay and its author through a restart", async (scene) => {
+  const tokens = await Tokens.parse("s3cret ann pub=status");
+  await scene.restart({ tokens });
+  await scene.connect({ ...DURABLE, will: DELAYED_WILL, username: "u", password: "s3cret" });
+  await scene.restart({ tokens });
+  assert.deepEqual(await scene.listTexts("status"), []);
+  using _ = secondsLater(61);
+  await scene.restart({ tokens });
+  const events = await Array.fromAsync(scene.bus.subscribe("status", { from: "start", until: "now" }));
+  assert.deepEqual(events.map(({ headers }) => headers?.["published-by"]), ["ann"]);
+});
+
+test("a client that returns after a restart calls off its delayed will", async (scene) => {
+  await scene.connect({ ...DURABLE, will: DELAYED_WILL });
+  await scene.restart();
+  await (await scene.connect()).disconnect();
+  using _ = secondsLater(61);
+  await scene.restart();
+  assert.deepEqual(await scene.listTexts("status"), []);
+});
+
+Deno.test("a server saves the progress of a session without a sync, and writes nothing while idle", async () => {
+  await using served = await serveDirectory();
+  using client = await PacketClient.connect(served.url, DURABLE);
+  await client.subscribe("a", { qos: 1 });
+  await using publisher = new DirectoryBus(served.path);
+  await publisher.publish("a", "");
+  const { messageId } = await client.next("publish");
+  const record = (action: () => unknown) => recordSteps(served.path, action);
+  const waitForTicks = () => new Promise((resolve) => setTimeout(resolve, 1100));
+  const steps = await record(async () => {
+    await client.send({ cmd: "puback", messageId, reasonCode: 0 });
+    await client.ping();
+    await waitForTicks();
+  });
+  assert.deepEqual(steps.filter((step) => step.includes("sync")), []);
+  await until("a second without a write", async () => (await record(waitForTicks)).length === 0);
+});
+
+Deno.test("the CONNACK says if the bus cannot store a session", async () => {
+  for (const [serve, reason] of [[serveMemory, /ends when the server stops/], [serveDirectory, /^$/]] as const) {
+    await using served = await serve();
+    using client = await PacketClient.connect(served.url, DURABLE);
+    assert.match(client.connackReason ?? "", reason);
+  }
+});
