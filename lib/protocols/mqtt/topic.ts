@@ -2,7 +2,11 @@
  * Topics and filters of MQTT, as those of a bus. Levels are segments: `home/kitchen` is `home.kitchen`.
  *
  * A level can have characters that a segment cannot have, such as a dot or a space. They are percent-encoded, so each
- * topic name of MQTT has a topic of its own. A topic whose segment has a `/`, `+` or `#` has no name in MQTT.
+ * topic name of MQTT has a topic of its own.
+ *
+ * Some segments are not the encoding of any level, such as `sms:+49` and `a%41`. Their levels are escaped: `sms:%%2B49`
+ * and `a%%2541`. The escape is not `%2B`, since devices put URL-encoded ids into their topics. No encoder writes `%%`.
+ * A level counts as escaped only if it is exactly the name of such a segment, so no topic has two names.
  *
  * A dot in an id is a `/` too, since `sensor.aa:bb.temp` must be `sensor/aa:bb/temp` and can have only one name.
  *
@@ -10,6 +14,7 @@
  */
 import { DIRECT_TOPIC, percentEncode } from "../../core/event/topic.ts";
 import { checkFilter } from "../../core/filter/filter.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { MqttError, Reason } from "./reason.ts";
 
 /** Topic names and topics without a character to encode, as nearly all are. */
@@ -25,6 +30,24 @@ const CHARACTERS_TO_ENCODE = /%(?=[0-9A-F]{2})|[.\s\0-\x1f\x7f-\x9f]/g;
 
 /** A segment that a bus would read as a wildcard. Its last character is encoded. */
 const WILDCARD = /^[*>]$|:\*$/;
+
+/** The characters that an escaped level replaces, and their escapes. */
+const CHARACTERS_TO_ESCAPE = /[#%+/]/g;
+const ESCAPES = /%%(2[35BF])/g;
+
+/** Matches a text with a character that no level has, or that no segment has. */
+const NOT_IN_LEVEL = /[#+/\0]/;
+// deno-lint-ignore no-control-regex
+const NOT_IN_SEGMENT = /[.\s\0-\x1f\x7f-\x9f]/;
+
+/** The place of a level or a segment in its topic. */
+interface Place {
+  readonly isFirst: boolean;
+  /** Whether there is no other. Then a level cannot be empty. */
+  readonly isOnly: boolean;
+  /** Whether the topic is `direct:NAME`, whose levels cannot have a dot. */
+  readonly isDirect: boolean;
+}
 
 /** Stands for an empty level, since no segment is empty. */
 const EMPTY_LEVEL = "%";
@@ -53,25 +76,19 @@ export function toBusTopic(name: string): string {
   if (DIRECT_TOPIC.test(name) && name.includes(".")) {
     throw new MqttError(Reason.topicNameInvalid, `the direct topic ${JSON.stringify(name)} has a dot; write / instead`);
   }
-  return name.split("/").map(encodeLevel).join(".");
+  return convertParts(name, "/", toSegment).join(".");
 }
 
 /**
  * Converts a topic to a topic name of MQTT.
  *
  * @param topic a topic such as `home.kitchen`
- * @returns the name; `undefined` if {@linkcode toBusTopic} converts no name to this topic
+ * @returns the name; `undefined` if the text breaks the rules of topics, as a file name or a header can
  */
 export function toMqttTopicName(topic: string): string | undefined {
   if (PLAIN_TOPIC.test(topic)) return topic.replaceAll(".", "/");
-  try {
-    const name = topic.split(".").map(decodeSegment).join("/");
-    return toBusTopic(name) === topic && !name.includes("\0") ? name : undefined;
-  } catch (error) {
-    // The decoded text is not UTF-8, or not a topic name.
-    if (error instanceof URIError || error instanceof MqttError) return undefined;
-    throw error;
-  }
+  const name = convertParts(topic, ".", toLevel).join("/");
+  return !name.includes("\0") && tryOrUndefined(() => toBusTopic(name)) === topic ? name : undefined;
 }
 
 /** A topic filter of MQTT, as a bus has it. */
@@ -100,10 +117,8 @@ export function toBusFilters(text: string): BusFilters {
     levels.some((level, index) => /[+#]/.test(level) && level !== "+" && (level !== "#" || index < levels.length - 1));
   if (isInvalid) throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(text)} is not a topic filter`);
   const hasMultiLevelWildcard = levels.at(-1) === "#";
-  const segments = (hasMultiLevelWildcard ? levels.slice(0, -1) : levels).map((level, index) =>
-    level === "+" ? "*" : encodeLevel(level, index)
-  );
-  const parent = segments.join(".");
+  const segments = convertParts(filter, "/", (level, place) => level === "+" ? "*" : toSegment(level, place));
+  const parent = (hasMultiLevelWildcard ? segments.slice(0, -1) : segments).join(".");
   const filters = !hasMultiLevelWildcard ? [parent] : parent === "" ? [">"] : [parent, `${parent}.>`];
   filters.forEach(checkFilter);
   return { filters, matches: createMatcher(filter), shareName };
@@ -136,15 +151,50 @@ export function checkLength(text: string, reason: number): void {
   );
 }
 
-function encodeLevel(level: string, index: number): string {
+/** Converts each level of a topic name or a topic filter, or each segment of a topic. */
+function convertParts(text: string, separator: string, convert: (part: string, place: Place) => string): string[] {
+  const parts = text.split(separator);
+  const [isOnly, isDirect] = [parts.length === 1, DIRECT_TOPIC.test(text)];
+  return parts.map((part, index) => convert(part, { isFirst: index === 0, isOnly, isDirect }));
+}
+
+function toSegment(level: string, place: Place): string {
+  return unescapeLevel(level, place) ?? encodeLevel(level, place);
+}
+
+function toLevel(segment: string, place: Place): string {
+  return decodeSegment(segment, place) ?? escapeSegment(segment);
+}
+
+function encodeLevel(level: string, { isFirst }: Place): string {
   if (level === "") return EMPTY_LEVEL;
   if (level === EMPTY_LEVEL) return percentEncode(EMPTY_LEVEL);
   const segment = level.replace(CHARACTERS_TO_ENCODE, percentEncode);
   if (WILDCARD.test(segment)) return `${segment.slice(0, -1)}${percentEncode(segment.slice(-1))}`;
-  return index === 0 && segment.startsWith("__") ? `${percentEncode("_")}${segment.slice(1)}` : segment;
+  return isFirst && segment.startsWith("__") ? `${percentEncode("_")}${segment.slice(1)}` : segment;
 }
 
-function decodeSegment(segment: string): string {
-  if (segment === EMPTY_LEVEL) return "";
-  return segment.replace(/(?:%[0-9A-F]{2})+/g, decodeURIComponent);
+/** Returns the level that a segment encodes; `undefined` if there is none, so that the segment needs an escaped one. */
+function decodeSegment(segment: string, place: Place): string | undefined {
+  if (segment === EMPTY_LEVEL) return place.isOnly ? undefined : "";
+  const level = tryOrUndefined(() => segment.replace(/(?:%[0-9A-F]{2})+/g, decodeURIComponent));
+  if (level === undefined || NOT_IN_LEVEL.test(level) || (place.isDirect && level.includes("."))) return undefined;
+  return toSegment(level, place) === segment ? level : undefined;
+}
+
+function escapeSegment(segment: string): string {
+  return segment.replace(CHARACTERS_TO_ESCAPE, (character) => `%${percentEncode(character)}`);
+}
+
+/** Returns the segment that a level escapes; `undefined` if the level is not an escaped one. */
+function unescapeLevel(level: string, place: Place): string | undefined {
+  if (!level.includes("%%")) return undefined;
+  const segment = level.replace(ESCAPES, (_, hex) => decodeURIComponent(`%${hex}`));
+  // An escaped level must not become a wildcard, several segments, or a reserved topic.
+  const isSegment = !NOT_IN_SEGMENT.test(segment) && !WILDCARD.test(segment) &&
+    !(place.isFirst && segment.startsWith("__"));
+  // The recursion ends, since each round halves the number of `%`.
+  return isSegment && escapeSegment(segment) === level && decodeSegment(segment, place) === undefined
+    ? segment
+    : undefined;
 }

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { checkTopic } from "../../../lib/backends/mod.ts";
 import { compileFilters } from "../../../lib/core/filter/filter.ts";
+import { percentEncode } from "../../../lib/core/event/topic.ts";
 import { MqttError } from "../../../lib/protocols/mqtt/reason.ts";
 import { toBusFilters, toBusTopic, toMqttTopicName } from "../../../lib/protocols/mqtt/topic.ts";
 
@@ -19,6 +20,13 @@ const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["__control", "%5F_control"],
   ["$SYS/a", "$SYS.a"],
   ["größe/ü", "größe.ü"],
+  ["sms:%%2B4915", "sms:+4915"],
+  ["build:feature%%2Fx/room:%%23general", "build:feature/x.room:#general"],
+  ["sms:%2B4915", "sms:%252B4915"],
+  ["a%%2541/%%25FF/%%2500", "a%41.%FF.%00"],
+  ["a%%25%%25252B", "a%%252B"],
+  ["%%25", "%"],
+  ["direct:ann%%252Elee", "direct:ann%2Elee"],
 ];
 
 Deno.test("a topic name of MQTT converts to a topic and back", () => {
@@ -32,24 +40,96 @@ Deno.test("a private topic with a dot is refused, since it would reach another n
   assert.throws(() => toBusTopic("direct:ann.lee"), /the direct topic "direct:ann.lee" has a dot; write \/ instead/);
 });
 
+const PIECES = [
+  "a",
+  "%",
+  "%%",
+  "2B",
+  "2F",
+  "23",
+  "25",
+  "2E",
+  "20",
+  "00",
+  "FF",
+  ":",
+  "*",
+  ">",
+  "_",
+  "$",
+  "ü",
+  "direct:",
+];
+const PROPERTY_OPTIONS = { seed: 1, numRuns: 10_000 };
+
+function createTexts(...pieces: readonly string[]): fc.Arbitrary<string> {
+  return fc.string({ unit: fc.constantFrom(...PIECES, ...pieces), minLength: 1, maxLength: 10 });
+}
+
+const ANY_NAME = fc.oneof(
+  createTexts("/", ".", " ", "\t", "%%2B", "%%25"),
+  fc.string({ unit: "grapheme", maxLength: 8 }),
+)
+  .filter((name) => name !== "" && !/[+#\0]|^direct:.*\./s.test(name));
+
 Deno.test("each topic name has a topic of its own", async () => {
-  const level = fc.oneof(fc.string({ unit: fc.constantFrom(..."a%25.E:*> _\t") }), fc.string({ unit: "grapheme" }));
-  const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"))
-    .filter((name) => name !== "" && !/[+#\0]/.test(name));
-  await fc.assert(fc.property(name, (name) => {
-    const topic = toBusTopic(name);
-    if (topic.length < 60) checkTopic(topic);
-    assert.equal(toMqttTopicName(topic), name);
-  }));
+  await fc.assert(
+    fc.property(ANY_NAME, (name) => {
+      const topic = toBusTopic(name);
+      if (topic.length < 40) checkTopic(topic);
+      assert.equal(toMqttTopicName(topic), name);
+    }),
+    PROPERTY_OPTIONS,
+  );
 });
 
-Deno.test("some topics of the bus cannot be written as a topic name of MQTT", () => {
-  for (const topic of ["a/b", "a+", "a.#", "100%20%", "a%2e", "a%FF"]) {
-    const name = toMqttTopicName(topic);
-    assert(name === undefined || toBusTopic(name) === topic, topic);
+function isTopic(text: string): boolean {
+  try {
+    checkTopic(text);
+    return true;
+  } catch {
+    return false;
   }
-  assert.equal(toMqttTopicName("a/b"), undefined);
-  assert.equal(toMqttTopicName("a%FF"), undefined);
+}
+
+Deno.test("each topic has a name that leads back to it, also as a filter", async () => {
+  await fc.assert(
+    fc.property(createTexts(".", "/", "+", "#", "%%252B").filter(isTopic), (topic) => {
+      const name = toMqttTopicName(topic) ?? assert.fail("no name");
+      assert.equal(toBusTopic(name), topic);
+      assert.deepEqual(toBusFilters(name).filters, [topic]);
+    }),
+    PROPERTY_OPTIONS,
+  );
+});
+
+/** Converts a name as a server without escapes does. Stored events and tokens have these topics. */
+function toTopicWithoutEscapes(name: string): string {
+  return name.split("/").map((level, index) => {
+    if (level === "" || level === "%") return level === "" ? "%" : "%25";
+    const segment = level.replace(/%(?=[0-9A-F]{2})|[.\s\p{Cc}]/gu, percentEncode);
+    if (/^[*>]$|:\*$/.test(segment)) return segment.replace(/.$/, percentEncode);
+    return index === 0 ? segment.replace(/^__/, "%5F_") : segment;
+  }).join(".");
+}
+
+Deno.test("a name without an escape keeps the topic that stored events have", async () => {
+  await fc.assert(
+    fc.property(ANY_NAME.filter((name) => !/%%2[35BF]/.test(name)), (name) => {
+      assert.equal(toBusTopic(name), toTopicWithoutEscapes(name));
+    }),
+    PROPERTY_OPTIONS,
+  );
+});
+
+Deno.test("an escape makes no wildcard, no further segment and no reserved topic", () => {
+  for (const name of ["a%%2B:*", "a%%2B.b", "a%%2B b", "__%%2B", "a%%252Eb", "%%2E"]) {
+    assert.deepEqual(toBusFilters(name).filters, [toTopicWithoutEscapes(name)]);
+  }
+});
+
+Deno.test("a text that is not a topic has no name", () => {
+  for (const text of ["", "a..b", "a.*", "a b", "a\0"]) assert.equal(toMqttTopicName(text), undefined, text);
 });
 
 Deno.test("a topic filter of MQTT matches the topics that the standard says", () => {

@@ -333,7 +333,7 @@ Deno.test("an absent MQTT client misses no event that is dated before an earlier
   await witness.texts(1);
   moveEvent(served.path, "2020-01-01T00:00:00,000000000+00:00_b", "late");
   await witness.texts(1);
-  await served.bus.publish("path:/tmp", "no name in MQTT");
+  await served.bus.publish("other", "for the witness");
   using back = await PacketClient.connect(served.url, DURABLE);
   await back.publish("a", "live");
   assert.deepEqual([await back.texts(3), await back.ping()], [["first", "late", "live"], 0]);
