@@ -52,20 +52,24 @@ export const RESERVED_DESCRIPTORS = 32;
 /** Number of reserved descriptors that closed connections may take. */
 export const MAX_CLOSING_CONNECTIONS: number = RESERVED_DESCRIPTORS / 2;
 
+/** Number of connections that a listener may always have, if the system accepts them. */
+const MIN_LIMIT = 16;
+
 /** Time for closed connections to free their descriptors, in milliseconds. */
 const CLOSING_POLL_INTERVAL_MS = 5;
 
 /**
- * How long a limit is valid after an error has shown it, and the time between two messages of a kind, in milliseconds.
+ * How long a limit is valid after an error has shown it, in milliseconds. It is short, since another listener of the
+ * process may have taken the descriptors, and can free them at any time.
  */
-const MINUTE_MS = 60_000;
+const LIMIT_LIFETIME_MS = 1000;
 
 /**
  * Accepts connections until the listener closes. If there are too many, a new one replaces the one that has kept the
  * server waiting longest. If the server waits for none, the new one is refused.
  *
  * WORKAROUND(Deno 2.9.6): Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits`
- * requires all permissions. So the limit is found when `accept` fails. For a minute after that, the server accepts
+ * requires all permissions. So the limit is found when `accept` fails. For a second after that, the server accepts
  * fewer connections.
  */
 export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
@@ -73,7 +77,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
   const log = throttleLog(acceptor.log);
   let limit = { max: maxConnections, at: -Infinity };
   const ensureCapacity = () => {
-    if (realTime.now() - limit.at > MINUTE_MS) limit = { max: maxConnections, at: -Infinity };
+    if (realTime.now() - limit.at > LIMIT_LIFETIME_MS) limit = { max: maxConnections, at: -Infinity };
     return connections() < limit.max || evict();
   };
   for (let invalidCount = 0;;) {
@@ -98,7 +102,9 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
       // macOS reports a reset connection with EINVAL. On Linux, that means a broken listener, which fails each retry.
       if (hasCode(error, "EINVAL") && ++invalidCount % INVALID_ACCEPTS_PER_DELAY !== 0) continue;
       if (isOutOfDescriptors(error)) {
-        limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: realTime.now() };
+        // A listener with only a few connections has not caused the shortage, so its clients keep their places.
+        const max = Math.max(MIN_LIMIT, connections() + closing() - RESERVED_DESCRIPTORS);
+        limit = { max: Math.min(max, maxConnections), at: realTime.now() };
         const reason = errorReason(error);
         log(
           "files",
