@@ -67,6 +67,9 @@ const MIN_BUFFER_BYTES = 1024;
 /** Bytes of the buffer of a busy connection, unless its user needs more at once. */
 const BUSY_BUFFER_BYTES = 64 * 1024;
 
+/** Maximum bytes of a buffer that stays although most of it is empty. */
+const MAX_SPARSE_BUFFER_BYTES = 1024 * 1024;
+
 /** The received bytes of one connection. */
 export class ReadBuffer {
   readonly #stream: ByteStream;
@@ -95,6 +98,14 @@ export class ReadBuffer {
    */
   consume(count: number): void {
     this.#start += count;
+    // No budget counts the spare room, and the connection may stall before its next read.
+    if (this.#buffer.length > MAX_SPARSE_BUFFER_BYTES && this.size < this.#buffer.length / 4) {
+      const rest = this.bytes;
+      this.#buffer = new Uint8Array(Math.max(MIN_BUFFER_BYTES, 2 * rest.length));
+      this.#buffer.set(rest);
+      this.#start = 0;
+      this.#end = rest.length;
+    }
   }
 
   /**

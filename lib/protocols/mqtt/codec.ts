@@ -6,6 +6,7 @@
  * number of filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private
  * methods. So the version is exact.
  *
+ * @see https://public.dhe.ibm.com/software/dw/webservices/ws-mqtt/mqtt-v3r1.html
  * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html
  * @module
@@ -21,8 +22,8 @@ export type { Mqtt };
 
 /** The variant of MQTT that a client speaks. */
 export interface Dialect {
-  /** 4 for MQTT 3.1.1, and 5 for MQTT 5. */
-  readonly protocolVersion: 4 | 5;
+  /** 3 for MQTT 3.1, 4 for MQTT 3.1.1, and 5 for MQTT 5. */
+  readonly protocolVersion: 3 | 4 | 5;
   /**
    * Whether the client is another broker, which adds 128 to the version. Its subscriptions have the options No Local
    * and Retain As Published.
@@ -36,6 +37,9 @@ export const CONNECT = 1;
 /** The type of a PUBLISH, in the upper half of its first byte. */
 export const PUBLISH = 3;
 
+/** The flag in the first byte of a repeated packet. MQTT 3.1 also sets it in a PUBREL, SUBSCRIBE or UNSUBSCRIBE. */
+const DUP_FLAG = 0x08;
+
 /** The types that only a server sends. The library would take 0.1 s for the codes in a megabyte of SUBACK. */
 const SERVER_TYPES: Readonly<Record<number, string>> = { 2: "CONNACK", 9: "SUBACK", 11: "UNSUBACK", 13: "PINGRESP" };
 
@@ -44,6 +48,27 @@ const MAX_PROPERTY_BYTES = 64 * 1024;
 
 /** Maximum number of user properties of a packet. A client can send them before it has logged in. */
 const MAX_USER_PROPERTIES = 1000;
+
+/** Maximum bytes of a PUBLISH besides its payload: its topic name, its identifier and its properties. */
+export const MAX_PUBLISH_HEAD_BYTES: number = (2 + 0xffff) + 2 + (3 + MAX_PROPERTY_BYTES);
+
+/** A user property. A packet can have a name several times, and the order matters. */
+export type UserProperty = readonly [name: string, value: string];
+
+/**
+ * Returns the `userProperties` of a packet for a list.
+ *
+ * WORKAROUND(mqtt-packet 10.0.0): The library's types have one object for all user properties, which loses their order.
+ * Its encoder also takes a list of objects. So the packets of this module have a list, with one property in each object.
+ */
+export function packUserProperties(list: readonly UserProperty[]): Mqtt.UserProperties {
+  return list.map(([name, value]) => ({ [name]: value })) as unknown as Mqtt.UserProperties;
+}
+
+/** Returns the user properties of a parsed packet, in their order. */
+export function unpackUserProperties(packed: Mqtt.UserProperties | undefined): UserProperty[] {
+  return Array.isArray(packed) ? packed.flatMap((property) => Object.entries<string>(property)) : [];
+}
 
 /** The members of the library's parser that its types leave out. Positions count from the end of the fixed header. */
 interface ParserInternals extends Mqtt.Parser {
@@ -54,6 +79,7 @@ interface ParserInternals extends Mqtt.Parser {
   _resetState(): void;
   _parseString(): string | null;
   _parseVarByteNum(): number | false;
+  _parseStringPair(): { name: string; value: string };
   _parseByType(type: string): unknown;
   _parseProperties(): object;
   _newPacket(): boolean;
@@ -89,9 +115,9 @@ function createStrictParser(library: typeof Mqtt.default) {
   const Parser = library.parser().constructor as new () => ParserInternals;
   class StrictParser extends Parser {
     #maxFilters = 0;
-    /** The properties of the list that is being parsed, without user properties, and the number of these. */
+    /** The user properties of the list that is being parsed, and the number of its other properties. */
+    #userProperties: UserProperty[] = [];
     #propertyCount = 0;
-    #userPropertyCount = 0;
 
     parseWhole(bytes: Buffer, dialect: Dialect, maxFilters: number): Mqtt.Packet {
       const { packet } = this;
@@ -134,22 +160,30 @@ function createStrictParser(library: typeof Mqtt.default) {
         );
       }
       this._pos = start;
-      this.#propertyCount = this.#userPropertyCount = 0;
+      this.#propertyCount = 0;
+      this.#userProperties = [];
       const properties = super._parseProperties();
       if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
         throw new MqttError(Reason.protocolError, "a packet has a property twice");
       }
-      return properties;
+      if (this.#userProperties.length === 0) return properties;
+      return { ...properties, userProperties: packUserProperties(this.#userProperties) };
+    }
+
+    override _parseStringPair(): { name: string; value: string } {
+      const pair = super._parseStringPair();
+      this.#userProperties.push([pair.name, pair.value]);
+      return pair;
     }
 
     /** Parses the value of a property. */
     override _parseByType(type: string): unknown {
       if (type !== "pair") this.#propertyCount++;
-      else this.#userPropertyCount++;
-      if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
+      const value = super._parseByType(type);
+      if (Math.max(this.#propertyCount, this.#userProperties.length) > MAX_USER_PROPERTIES) {
         throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
       }
-      return super._parseByType(type);
+      return value;
     }
 
     /** Ends a packet. */
@@ -197,9 +231,11 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
   const name = SERVER_TYPES[bytes[0] >> 4];
   if (name !== undefined) throw new MqttError(Reason.protocolError, `a client may not send a ${name}`);
   const { parser } = getCodec();
+  const copy = Buffer.from(new Uint8Array(bytes).buffer);
+  if (dialect.protocolVersion === 3 && copy[0] >> 4 !== PUBLISH) copy[0] &= ~DUP_FLAG;
   let packet;
   try {
-    packet = parser.parseWhole(Buffer.from(new Uint8Array(bytes).buffer), dialect, maxFilters);
+    packet = parser.parseWhole(copy, dialect, maxFilters);
   } catch (error) {
     if (error instanceof MqttError) throw error;
     const reason = errorMessage(error);
@@ -209,7 +245,7 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
   }
   if (packet.messageId === 0) throw createMalformedError("a packet has no identifier");
   if (packet.cmd === "connect") {
-    if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw createUnsupportedVersionError();
+    if (packet.protocolId !== (packet.protocolVersion === 3 ? "MQIsdp" : "MQTT")) throw createUnsupportedVersionError();
     if ((packet.will?.qos ?? 0) > 2) throw createMalformedError("a will has the quality of service 3");
   }
   return packet;
@@ -232,16 +268,18 @@ export function parsePublishHead(
 }
 
 function createUnsupportedVersionError(): MqttError {
-  return new MqttError(Reason.unsupportedProtocolVersion, "this server speaks only MQTT 3.1.1 and 5");
+  return new MqttError(Reason.unsupportedProtocolVersion, "this server speaks only MQTT 3.1, 3.1.1 and 5");
 }
 
 /**
  * Encodes a packet of the server.
  *
- * @param packet the packet. Version 3.1.1 has no fields for its reason code and its properties
+ * @param packet the packet. Only version 5 has fields for its reason code and its properties
  */
 export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {
-  return getCodec().library.generate(packet, dialect);
+  // MQTT 3.1 has no flag Session Present. Its byte is reserved.
+  const isReserved = dialect.protocolVersion === 3 && packet.cmd === "connack";
+  return getCodec().library.generate(isReserved ? { ...packet, sessionPresent: false } : packet, dialect);
 }
 
 /** Encodes the bytes of a PUBLISH before its payload. So many clients can share one payload. */

@@ -8,7 +8,7 @@ import { REPLY_TO } from "../../core/bus/request.ts";
 import type { EventHeaders, RawEvent } from "../../core/event/event.ts";
 import { findExpiry, isHeaders, PUBLISHED_BY, RETAIN_HEADER, TTL_HEADER } from "../../core/event/headers.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import type { Mqtt } from "./codec.ts";
+import { type Mqtt, packUserProperties, unpackUserProperties, type UserProperty } from "./codec.ts";
 import { toBusTopic, toMqttTopicName } from "./topic.ts";
 
 /** A message of a client: a PUBLISH, or its will. */
@@ -25,9 +25,11 @@ const Header = {
   /** The identifier of the publishing client, percent-encoded, if that client does not want its own messages. */
   client: "mqtt-client",
   ttl: TTL_HEADER,
+  /** `0`, if the message is only for the subscribers that are connected. */
+  expiry: "mqtt-expiry",
   /** `utf-8`, if the publisher says that the payload is text. */
   payloadFormat: "mqtt-payload-format",
-  /** The user properties as JSON, if headers cannot stand for all of them exactly. */
+  /** The user properties as a JSON list of pairs, if headers cannot stand for all of them exactly. */
   userProperties: "mqtt-user-properties",
   contentType: "content-type",
   responseTopic: REPLY_TO,
@@ -41,6 +43,12 @@ const FIELD_HEADERS: ReadonlySet<string> = new Set(Object.values(Header));
 const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
 
 /**
+ * The time to live of a message with an expiry of 0, in milliseconds. A bus delivers no event whose time to live is 0,
+ * and this one must be synced to a disk and reach the subscribers of other servers first.
+ */
+const ZERO_EXPIRY_TTL_MS = 5000;
+
+/**
  * Returns the headers for the properties of a message.
  *
  * @throws {MqttError} If the response topic is not a topic name.
@@ -48,12 +56,13 @@ const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
 export function propertiesToHeaders({ properties = {} }: Message): EventHeaders {
   const { contentType, responseTopic, correlationData, messageExpiryInterval: expiry } = properties;
   return {
-    ...userPropertiesToHeaders(properties.userProperties ?? {}),
+    ...userPropertiesToHeaders(unpackUserProperties(properties.userProperties)),
     ...toOptionalHeader(Header.contentType, contentType),
     ...toOptionalHeader(Header.responseTopic, responseTopic === undefined ? undefined : toBusTopic(responseTopic)),
     ...toOptionalHeader(Header.correlationData, correlationData?.toString("base64")),
     ...toOptionalHeader(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
-    ...toOptionalHeader(Header.ttl, expiry === undefined ? undefined : `${expiry * 1000}`),
+    ...toOptionalHeader(Header.ttl, expiry === undefined ? undefined : `${expiry * 1000 || ZERO_EXPIRY_TTL_MS}`),
+    ...toOptionalHeader(Header.expiry, expiry === 0 ? "0" : undefined),
   };
 }
 
@@ -61,39 +70,53 @@ export function propertiesToHeaders({ properties = {} }: Message): EventHeaders 
  * Converts user properties. A header has one value and a name in lower case, but MQTT subscribers must receive the
  * properties unchanged.
  */
-function userPropertiesToHeaders(properties: Mqtt.UserProperties): EventHeaders {
-  const entries = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
+function userPropertiesToHeaders(properties: readonly UserProperty[]): EventHeaders {
+  if (properties.length === 0) return {};
+  const allowed = properties.filter(isAllowed);
   const headers = Object.fromEntries(
-    entries.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
+    Map.groupBy(allowed, ([name]) => name.toLowerCase()).entries()
+      .map(([name, group]) => [name, group.map(([, value]) => value).join(", ")] as const)
       .filter(([name, value]) =>
         name !== Header.retain && name !== Header.ttl && !name.startsWith("mqtt-") && isHeaders({ [name]: value })
       ),
   );
-  const isLossless = entries.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
-  return isLossless ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(entries)) };
+  const json = JSON.stringify(allowed);
+  // This also compares the order. An object lists names such as `20` first.
+  if (json === JSON.stringify(listOtherHeaders(headers))) return headers;
+  // DEL is the only character that JSON allows and a header does not.
+  return { ...headers, [Header.userProperties]: json.replaceAll("\x7f", "\\u007f") };
+}
+
+/** Whether a publisher may set a user property. Only a server names the publisher. */
+function isAllowed([name]: UserProperty): boolean {
+  return name.toLowerCase() !== PUBLISHED_BY;
+}
+
+/** Returns the headers that do not stand for a field of a message. */
+function listOtherHeaders(headers: EventHeaders): UserProperty[] {
+  return Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name));
 }
 
 /** Returns the user properties of an event: those of its MQTT publisher, and its other headers. */
 function toUserProperties(headers: EventHeaders): Mqtt.UserProperties | undefined {
-  const original = parseUserProperties(headers[Header.userProperties]).filter(([name]) =>
-    name.toLowerCase() !== PUBLISHED_BY
-  );
+  const original = parseUserProperties(headers[Header.userProperties]).filter(isAllowed);
   const names = new Set(original.map(([name]) => name.toLowerCase()));
-  const entries = [
-    ...original,
-    ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name)),
-  ];
-  return entries.length === 0 ? undefined : Object.fromEntries(entries);
+  const properties = [...original, ...listOtherHeaders(headers).filter(([name]) => !names.has(name))];
+  return properties.length === 0 ? undefined : packUserProperties(properties);
 }
 
-/** Parses user properties. Leaves out those that MQTT cannot carry, since any publisher can write the header. */
-function parseUserProperties(json = "{}"): [name: string, values: string[]][] {
+/**
+ * Parses user properties. Leaves out those that MQTT cannot carry, since any publisher can write the header.
+ *
+ * @param json a list of pairs. A stored event may instead have an object, with a list for a repeated name
+ */
+function parseUserProperties(json = "[]"): UserProperty[] {
   const isText = (value: unknown): value is string => typeof value === "string" && !value.includes("\0");
   try {
-    return Object.entries(JSON.parse(json)).flatMap(([name, value]) => {
-      const values = [value].flat().filter(isText);
-      return isText(name) && values.length > 0 ? [[name, values]] : [];
-    });
+    const parsed: unknown[][] | Record<string, unknown> = JSON.parse(json);
+    return (Array.isArray(parsed) ? parsed : Object.entries(parsed)).flatMap(([name, values]) =>
+      isText(name) ? [values].flat().filter(isText).map((value) => [name, value] as const) : []
+    );
   } catch {
     return [];
   }
@@ -129,8 +152,14 @@ export function getDeliveryQos({ headers }: RawEvent, max: Mqtt.QoS): Mqtt.QoS {
   return published === "2" ? max : 1;
 }
 
+/** Whether an event has an expiry of 0. It is neither kept for an absent client, nor sent as a retained message. */
+export function hasZeroExpiry({ headers }: RawEvent): boolean {
+  return headers?.[Header.expiry] === "0";
+}
+
 /** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
 function getSecondsUntilExpiry(event: RawEvent): number | undefined {
+  if (hasZeroExpiry(event)) return 0;
   const expires = findExpiry(event);
   if (expires === undefined) return undefined;
   return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY_SECONDS);
@@ -139,7 +168,7 @@ function getSecondsUntilExpiry(event: RawEvent): number | undefined {
 /**
  * Returns the message that an event becomes, without its flags and its payload.
  *
- * @returns `undefined` if the topic of the event has no name in MQTT
+ * @returns `undefined` if the topic of the event is invalid
  */
 export function toMqttMessage(event: RawEvent): Pick<Message, "topic" | "properties"> | undefined {
   const topic = toMqttTopicName(event.topic);

@@ -33,8 +33,8 @@ export interface ProtocolHosts {
 /** Maximum time until the first byte of MQTT has arrived or the WebSocket is open, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** The subprotocol of WebSocket that stands for MQTT. */
-const MQTT_SUBPROTOCOL = "mqtt";
+/** The subprotocols of WebSocket that stand for MQTT. */
+const MQTT_SUBPROTOCOLS = ["mqtt", "mqttv3.1"];
 
 /**
  * Makes the only route of an MQTT server. It accepts a WebSocket; the `upgrade` of its peer receives the socket.
@@ -58,7 +58,7 @@ export function createWebSocketApp(
       });
     }
     checkHandshake(req.raw);
-    return env.upgrade(readSubprotocols(req.raw).find((name) => name === MQTT_SUBPROTOCOL), () => {});
+    return env.upgrade(readSubprotocols(req.raw).find((name) => MQTT_SUBPROTOCOLS.includes(name)), () => {});
   });
   return app;
 }
@@ -173,6 +173,8 @@ class WebSocketStream implements ByteStream {
   /** The messages that have yet to be read. */
   readonly #messages = new Queue<Uint8Array>();
   #remainder: Uint8Array = new Uint8Array();
+  /** The reserved memory of the long messages that have yet to be read. The reader may be blocked for a minute. */
+  readonly #reservations: Disposable[] = [];
   #wakeReader: (() => void) | undefined;
   #drained: PromiseWithResolvers<void> | undefined;
   #hasEnded = false;
@@ -186,11 +188,13 @@ class WebSocketStream implements ByteStream {
         return socket.close(1002, reason);
       }
       this.#messages.push(data);
+      if (data.length > MAX_CHUNK_BYTES) this.#reservations.push(socket.reserveMessage(data));
       if (this.#drained === undefined) socket.hold((this.#drained = Promise.withResolvers()).promise);
       this.#wakeReader?.();
     });
     socket.addEventListener("close", () => {
       this.#hasEnded = true;
+      this.#releaseMemory();
       this.#wakeReader?.();
     });
     socket.stream.on("data", () => socket.incompleteBytes > 0 && this.#wakeReader?.());
@@ -208,7 +212,12 @@ class WebSocketStream implements ByteStream {
     buffer.set(chunk);
     // An empty subarray of the message would keep all of it in memory.
     this.#remainder = chunk.length < this.#remainder.length ? this.#remainder.subarray(chunk.length) : new Uint8Array();
+    if (this.#remainder.length === 0 && this.#messages.size === 0) this.#releaseMemory();
     return chunk.length;
+  }
+
+  #releaseMemory(): void {
+    while (this.#reservations.length > 0) this.#reservations.pop()?.[Symbol.dispose]();
   }
 
   #waitForMessage(): Promise<void> {

@@ -38,7 +38,7 @@ export interface ClientHost {
    * client.
    */
   readonly warn: (kind: string, message: string) => void;
-  /** Receives a client and a kind of error, and a sentence about a message that was acknowledged but not stored. */
+  /** Receives a client and a kind of error, and a sentence about a packet that was acknowledged but refused. */
   readonly logDroppedMessage: (kind: string, message: string) => void;
 }
 

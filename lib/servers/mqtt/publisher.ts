@@ -12,7 +12,7 @@ import { fitToWindow } from "../../platform/async/semaphore.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
-import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import { type Mqtt, unpackUserProperties } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
@@ -45,9 +45,14 @@ export function toEvent(message: Message, { hasHeaders }: Capabilities, origin?:
   const topic = toBusTopic(message.topic);
   checkTopic(topic);
   const headers = { ...propertiesToHeaders(message), ...hasHeaders ? flagsToHeaders(message, origin) : {} };
-  // A copy, since the payload would keep its whole packet in memory.
-  const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
-  return { topic, payload, options: { headers } };
+  return { topic, payload: detachFromPacket(message.payload), options: { headers } };
+}
+
+/** Copies a payload, since it would keep its whole packet in memory. A long one is nearly all of its packet. */
+function detachFromPacket(payload: Message["payload"]): Uint8Array | string {
+  if (typeof payload === "string") return payload;
+  const { buffer, byteOffset, length } = payload;
+  return length > 0.99 * buffer.byteLength ? new Uint8Array(buffer, byteOffset, length) : new Uint8Array(payload);
 }
 
 /** Converts an error to the one that the client receives, as {@linkcode toMqttError} does. */
@@ -126,7 +131,7 @@ export class MqttPublisher {
       const event = packet.refusal ?? this.#readEvent({ ...packet, topic });
       if (!(event instanceof Error) && !await throttle(event)) return;
       publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
-      if (packets.dialect.protocolVersion === 4) {
+      if (packets.dialect.protocolVersion !== 5) {
         publishing = publishing.catch((error) => {
           if (error !== event && !isLastingRefusal(error)) throw error;
           this.#dropMessage(topic, error);
@@ -146,7 +151,8 @@ export class MqttPublisher {
     // Backpressure begins early, so that one more message of each client fits before any is refused.
     const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.bytes > inbound.maxBytes / 8;
     if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
-    if (isFull) await this.#acknowledged;
+    // An `await` would keep the message in memory, uncounted, for as long as the client does not read its answer.
+    if (isFull) return this.#acknowledged;
   }
 
   /** Returns the event of a message, or the error that refuses it. */
@@ -255,7 +261,7 @@ function isLastingRefusal(error: unknown): boolean {
 
 /** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */
 function estimateMessageBytes({ payload, properties }: Message): number {
-  const texts = Object.entries(properties?.userProperties ?? {}).flat(2);
+  const texts = unpackUserProperties(properties?.userProperties).flat();
   return texts.reduce(
     (sum, text) => sum + text.length + EVENT_OVERHEAD_BYTES / 2,
     payload.length + EVENT_OVERHEAD_BYTES,

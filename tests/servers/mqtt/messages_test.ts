@@ -238,11 +238,13 @@ Deno.test("a client receives no more unacknowledged messages than its Receive Ma
 });
 
 Deno.test("a client receives no packet that is larger than it accepts", async () => {
-  await using served = await serveMemory();
+  const logged: string[] = [];
+  await using served = await serveMemory({ log: (line) => void logged.push(line) });
   using client = await PacketClient.connect(served.url, { clientId: "a", properties: { maximumPacketSize: 40 } });
   await client.subscribe("a");
   for (const text of ["x".repeat(40), "short"]) await client.publish("a", text);
   assert.deepEqual(await client.texts(1), ["short"]);
+  assert.match(logged.join(), /^"a" has missed events: cannot send the event .* on "a": .* Maximum Packet Size/);
   await client.publish("a/+", "x", { qos: 0 });
   const { reasonCode, properties } = await client.next("disconnect");
   assert.deepEqual([reasonCode, properties], [0x90, undefined]);

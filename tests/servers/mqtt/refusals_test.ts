@@ -34,7 +34,11 @@ for (const [protocolVersion, qos] of [[4, 0], [4, 1], [4, 2], [5, 1], [5, 2]] as
   Deno.test(`a refused message of version ${protocolVersion} with QoS ${qos} does not block the next one`, async () => {
     const logged: string[] = [];
     const tokens = await Tokens.parse("s3cret camera pub=home.>");
-    await using served = await serveMemory({ tokens, onReport: (line) => void logged.push(line) });
+    await using served = await serveMemory({
+      tokens,
+      maxMessageBytes: 1_048_576,
+      onReport: (line) => void logged.push(line),
+    });
     await using events = await awaitReady(served.bus.subscribe(">"));
     for (const scheme of ["mqtt:", "ws:"]) {
       await using device = await TestClient.connect(served.url.replace("mqtt:", scheme), { ...LOGIN, protocolVersion });

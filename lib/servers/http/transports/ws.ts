@@ -47,8 +47,10 @@ const MAX_HEADERS = 200;
 export interface WsOptions {
   /** Whether the clients speak TLS. */
   readonly isSecure: boolean;
-  /** Maximum bytes of a message that the server accepts. */
+  /** Maximum bytes of a message that the server accepts. The memory ceilings grow with it. */
   readonly maxMessageBytes: number;
+  /** Replaces that maximum for the messages of WebSockets, and raises no ceiling. */
+  readonly maxWebSocketBytes?: number;
   /** Receives messages for the operator, as sentences. */
   readonly log: (message: string) => void;
 }
@@ -286,10 +288,10 @@ export class WsConnections {
 
   async #loadUpgrader(): Promise<void> {
     const ws = await loadWsPackage();
-    const { maxMessageBytes, log } = this.#options;
+    const { maxMessageBytes, maxWebSocketBytes = maxMessageBytes, log } = this.#options;
     const warnFull = createCeilingWarning("partly received messages", log);
     const memory = new MemoryBudget(getCeiling("receiving", maxMessageBytes), warnFull);
-    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, memory);
+    this.#upgrader ??= new WsUpgrader(ws, maxWebSocketBytes, memory);
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */

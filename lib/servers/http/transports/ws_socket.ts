@@ -158,6 +158,13 @@ export class WsSocket implements MemoryOwner {
     this.stream.suspendReads(until);
   }
 
+  /** Counts a complete message that waits for its reader against the memory budget, until the result is disposed. */
+  reserveMessage({ length }: Uint8Array): Disposable {
+    const owner = { drop: () => this.drop() };
+    if (!this.#memory.reserve(owner, length)) this.drop();
+    return { [Symbol.dispose]: () => this.#memory.release(owner) };
+  }
+
   close(code?: number, reason?: string): void {
     this.socket.close(code, reason);
   }

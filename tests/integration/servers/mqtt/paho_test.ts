@@ -13,7 +13,7 @@ client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, client_id="camera", proto
 client.on_publish = lambda client, data, mid, reason, properties: print(reason.value)
 client.connect("127.0.0.1", port)
 client.loop_start()
-for payload in ["1", bytes(1_500_000), "2"]:
+for payload in ["1", bytes(11_000_000), "2"]:
     client.publish("home/camera", payload, qos).wait_for_publish(30)
 client.disconnect()
 `;
@@ -31,7 +31,7 @@ for (const [version, qos] of [[4, 1], [4, 2], [5, 1]]) {
     if (version === 5) return;
     assert.match(
       await servers.running.stderr.next() ?? "",
-      /dropped a message on "home\/camera" .*"camera": .*1048576/,
+      /dropped a message on "home\/camera" .*"camera": .*accepts 10616838/,
     );
     assert.match(await succeed("clients", servers.hub.replace("http", "ws")), /:camera\tmqtt\t.*\t2\t2\t1\t0\t$/m);
   });
@@ -41,7 +41,7 @@ Deno.test("a hub skips a message of 250 MB without holding it in memory", async 
   await using servers = await startServers("mem:");
   const before = servers.running.peakMemory;
   const { stdout } = await shell(`python3-guide - ${parsePort(servers.mqtt)} 4 1`, {
-    stdin: CAMERA.replace("1_500_000", "250_000_000"),
+    stdin: CAMERA.replace("11_000_000", "250_000_000"),
   });
   assert.equal(stdout, "0\n0\n0\n");
   const growth = servers.running.peakMemory - before;
