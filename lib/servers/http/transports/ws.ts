@@ -49,8 +49,8 @@ export interface WsOptions {
   readonly isSecure: boolean;
   /** Maximum bytes of a message that the server accepts. The memory ceilings grow with it. */
   readonly maxMessageBytes: number;
-  /** Replaces that maximum for the messages of WebSockets, and raises no ceiling. */
-  readonly maxWebSocketBytes?: number;
+  /** Other limits for the messages of WebSockets: the maximum bytes of one, and of all that are partly received. */
+  readonly webSocketLimits?: { readonly maxBytes: number; readonly maxTotalBytes: number };
   /** Receives messages for the operator, as sentences. */
   readonly log: (message: string) => void;
 }
@@ -288,10 +288,10 @@ export class WsConnections {
 
   async #loadUpgrader(): Promise<void> {
     const ws = await loadWsPackage();
-    const { maxMessageBytes, maxWebSocketBytes = maxMessageBytes, log } = this.#options;
+    const { maxMessageBytes, webSocketLimits, log } = this.#options;
+    const { maxBytes = maxMessageBytes, maxTotalBytes = getCeiling("receiving", maxBytes) } = webSocketLimits ?? {};
     const warnFull = createCeilingWarning("partly received messages", log);
-    const memory = new MemoryBudget(getCeiling("receiving", maxMessageBytes), warnFull);
-    this.#upgrader ??= new WsUpgrader(ws, maxWebSocketBytes, memory);
+    this.#upgrader ??= new WsUpgrader(ws, maxBytes, new MemoryBudget(maxTotalBytes, warnFull));
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */

@@ -7,6 +7,7 @@ import { encodeFrame, handshakeText, OPCODE } from "../../../servers/hub/raw_web
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { open, read } from "../../../servers/mqtt/raw_client.ts";
 import { startHubWith } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const CLIENTS = 60;
 const MEMORY_BYTES = 512 * 1024 * 1024;
@@ -20,7 +21,8 @@ const PINGREQ = mqtt.generate({ cmd: "pingreq" });
 const HABITS: Readonly<Record<string, Uint8Array>> = {
   "never finish a message": PUBLISH.subarray(0, -1),
   "stall within the next message": Buffer.concat([PUBLISH, PUBLISH.subarray(0, 2000)]),
-  "publish to themselves, and do not read": Buffer.concat([SUBSCRIBE, PUBLISH, PINGREQ, PUBLISH]),
+  "do not read a PUBACK": Buffer.concat([SUBSCRIBE, PUBLISH, PUBLISH]),
+  "do not read a PINGRESP": Buffer.concat([SUBSCRIBE, PUBLISH, PINGREQ, PUBLISH]),
 };
 
 for (const [habit, bytes] of Object.entries(HABITS)) {
@@ -49,3 +51,18 @@ for (const [habit, bytes] of Object.entries(HABITS)) {
     });
   }
 }
+
+Deno.test("a hub stays within its memory when the messages of many clients wait for a rate limit", async () => {
+  using directory = temporaryDirectory();
+  const tokens = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(tokens, "s3cret camera pub=photo\n", { mode: 0o600 });
+  const { running, address } = await startHubWith("mqtt", ["--memory", "512M", "--tokens", tokens, "mem:"]);
+  await using _hub = running;
+  using clients = new DisposableStack();
+  for (let index = 0; index < CLIENTS; index++) {
+    const login = { clientId: `${index}`, username: "any", password: Buffer.from("s3cret") };
+    const client = clients.use(await open(address, mqtt.generate({ cmd: "connect", ...login })));
+    await writeAll(client, PUBLISH).catch(() => {});
+  }
+  assert(running.peakMemory < MEMORY_BYTES, `${running.peakMemory} bytes`);
+});
