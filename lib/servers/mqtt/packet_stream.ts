@@ -110,7 +110,7 @@ export class PacketStream {
     }
     const packet = await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES));
     if (packet?.cmd !== "connect") return undefined;
-    this.dialect = { protocolVersion: packet.protocolVersion === 5 ? 5 : 4, bridgeMode: "bridgeMode" in packet };
+    this.dialect = { protocolVersion: packet.protocolVersion ?? 4, bridgeMode: "bridgeMode" in packet };
     this.#clientMaxPacketBytes = packet.properties?.maximumPacketSize || Infinity;
     return packet;
   }
