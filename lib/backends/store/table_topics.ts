@@ -6,8 +6,9 @@
  */
 import type { BusTotals, TopicCount } from "../../core/bus/catalog.ts";
 import { hasPassed } from "../../core/event/headers.ts";
-import { type EventTable, formatList, MAX_KEY, MAX_SEQ, type Row, ROWS_PER_PAGE } from "./event_table.ts";
-import { race, runToEnd, STEP_SIZE, type Steps } from "./steps.ts";
+import { isLiteral } from "../../core/filter/filter.ts";
+import { COLUMNS, type EventTable, formatList, MAX_KEY, MAX_SEQ, type Row, ROWS_PER_PAGE } from "./event_table.ts";
+import { endLongStep, race, runToEnd, splitIntoSteps, STEP_SIZE, type Steps } from "./steps.ts";
 import type { Direction, TopicTotals } from "./summaries.ts";
 import { type EndQuery, findEnds, type Order, readFirstRetained, readPage } from "./table_pages.ts";
 import { findTopicIds, matchesAll, selectTopicIds } from "./topic_names.ts";
@@ -16,6 +17,15 @@ import { findTopicIds, matchesAll, selectTopicIds } from "./topic_names.ts";
 const MAX_EMPTY_TOPICS = 100_000;
 
 const COUNT_EXPIRED = "SELECT topic, count(*), sum(bytes) FROM log INDEXED BY expiring WHERE expires <= ? GROUP BY 1";
+
+/** Selects the last retained event by date of each topic in a list, up to a number. */
+const LAST_RETAINED = `SELECT ${COLUMNS} FROM (SELECT value FROM json_each(?1)) CROSS JOIN log ON seq = (
+  SELECT seq FROM log INDEXED BY retained WHERE retained AND removed = 0 AND topic = value AND +seq <= ?2
+  ORDER BY key DESC LIMIT 1)`;
+
+/** Selects the topics in a list whose newest event may not be the last by date. */
+const SELECT_SKEWED = `SELECT id AS number FROM (SELECT value FROM json_each(?)) CROSS JOIN topics ON id = value
+  WHERE skewed NOT NULL`;
 
 /** The events of a topic that count: all, or only the retained ones. */
 export type Scope = "all" | "retained";
@@ -34,6 +44,14 @@ function* listRetainedTopics(table: EventTable): Generator<number> {
   for (let ids = [0]; (ids = table.database.allNumbers(sql, ids[ids.length - 1])).length > 0;) yield* ids;
 }
 
+/** Returns the ids of the topics that match, in the quickest way. It may leave out those without an event. */
+function findTopicsToSearch(table: EventTable, filters: readonly string[], scope: Scope): Steps<Set<number>> {
+  if (filters.every(isLiteral)) return findTopicIds(table.database, filters);
+  const stored = findStoredTopics(table, filters, scope);
+  // The names are usually fewer, but retention may have emptied most of their topics.
+  return matchesAll(filters) ? stored : race(findTopicIds(table.database, filters), stored);
+}
+
 /** Returns the newest stored event of each topic that matches, or the newest retained one, even if expired. */
 export function* findLatest(
   table: EventTable,
@@ -42,10 +60,7 @@ export function* findLatest(
   scope: Scope = "all",
 ): Steps<Row[]> {
   table.verify();
-  const stored = findStoredTopics(table, filters, scope);
-  // The names are usually fewer, but retention may have emptied most of their topics.
-  const topics = yield* matchesAll(filters) ? stored : race(findTopicIds(table.database, filters), stored);
-  const rows = yield* findLatestInTopics(table, topics, upTo, scope);
+  const rows = yield* findLatestInTopics(table, yield* findTopicsToSearch(table, filters, scope), upTo, scope);
   if (scope === "all" || table.findUnreadableRetained === undefined) return rows;
   return [...rows, ...yield* table.findUnreadableRetained(rows, upTo)];
 }
@@ -59,10 +74,9 @@ export function* findLatestInTopics(
 ): Steps<Row[]> {
   if (scope === "all") return yield* findNewest(table, topics, { upTo });
   const rows: Row[] = [];
-  for (const topic of topics) {
-    const row = findNewestRetained(table, topic, upTo);
-    if (row !== undefined) rows.push(row);
-    yield;
+  for (const ids of splitIntoSteps(topics)) {
+    rows.push(...findNewestRetained(table, ids, upTo));
+    yield* endLongStep();
   }
   return rows;
 }
@@ -80,11 +94,15 @@ export function* findNewest(table: EventTable, topics: ReadonlySet<number>, quer
   return rows;
 }
 
-/** Returns the newest retained event of a topic. One that has expired still replaces the earlier ones. */
-function findNewestRetained(table: EventTable, topic: number, upTo: number): Row | undefined {
-  const findLast = (order: Order, start: string | number) => readFirstRetained(table, order, start, topic, upTo);
-  const row = findLast("beforeKey", MAX_KEY);
-  return row && correctSkew(table, row, findLast);
+/** Returns the newest retained event of each of some topics. One that has expired still replaces the earlier ones. */
+function findNewestRetained(table: EventTable, topics: readonly number[], upTo: number): Row[] {
+  const rows = table.readRows(LAST_RETAINED, formatList(topics), upTo);
+  if (rows.length === 0) return rows;
+  const skewed = new Set(table.database.allNumbers(SELECT_SKEWED, formatList(topics)));
+  return rows.map((row) => {
+    if (!skewed.has(row.topicId)) return row;
+    return correctSkew(table, row, (order, start) => readFirstRetained(table, order, start, row.topicId, upTo));
+  });
 }
 
 /** Returns the newest event of a topic, given its last one by date (invariant 8). */
@@ -120,7 +138,7 @@ export function* findNewestOfSkewedTopics(table: EventTable, expiredBy?: number)
 
 /** Whether an event is the newest retained one of its topic. An empty or expired one must also hide another. */
 export function isEffectiveRetained(table: EventTable, row: Row): boolean {
-  if (!row.isRetained || findNewestRetained(table, row.topicId, MAX_SEQ)?.seq !== row.seq) return false;
+  if (!row.isRetained || findNewestRetained(table, [row.topicId], MAX_SEQ).at(0)?.seq !== row.seq) return false;
   return (row.bytes > 0 && !hasPassed(row.expires)) || hasOtherRetained(table, row);
 }
 

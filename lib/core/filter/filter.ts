@@ -207,10 +207,12 @@ export function compileFilters(filters: readonly string[]): (topic: string) => b
   }
   const list = [...filters];
   list.forEach(checkSyntax);
+  let texts: Set<string> | undefined;
   let tree: FilterTree<true> | undefined;
   return (topic) => {
-    // Create the tree on the first call. For 10,000 filters, that takes some milliseconds.
-    tree ??= buildTree(list);
+    // Create these when they are needed. For 10,000 filters, the tree takes some milliseconds.
+    if ((texts ??= new Set(list)).has(topic)) return true;
+    tree ??= buildTree(list.filter((filter) => !isLiteral(filter)));
     return tree.match(topic).size > 0;
   };
 }

@@ -49,6 +49,23 @@ Deno.test("a process neither checks nor reads the files of its own live events",
   assert(paths.length > EVENTS && paths.length < 10 * EVENTS, `${paths.length} calls`);
 });
 
+Deno.test("a second read of the latest events takes their payloads from the index", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await publishAll(bus);
+  // An open subscription keeps the index open.
+  await using events = bus.subscribe("other");
+  await events.ready;
+  const readLatest = () => take(bus.subscribe("n.*", { from: "latest", until: "now" }), EVENTS);
+  await readLatest();
+  // The process also keeps the events that it has just read in memory.
+  const now = realTime.now.bind(realTime);
+  using _clock = replaceMethod(realTime, "now", () => now() + 2000);
+  const paths = await traceCalls(directory.path, readLatest);
+  const checks = paths.filter((path) => path.includes("/events/")).length / EVENTS;
+  assert(checks >= 1 && checks < 1.5, `${checks} calls for an event in events/`);
+});
+
 Deno.test("prune checks the directories of a private bus once for many files", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
