@@ -281,6 +281,11 @@ export function yieldBeforeLoading(bytes: number): Promise<void> | undefined {
   return longTurns.size > 0 || isTurnOver() ? waitForLongTurn() : undefined;
 }
 
+/** Resolves after the running task. That may pass through many promises, and Node's next tick comes after all of them. */
+export function waitForNextTick(): Promise<void> {
+  return new Promise(storage === undefined ? queueTimeSlice : unwrapFake("nextTick", getNodeProcess().nextTick));
+}
+
 /** Runs turns in time slices, for as long as tasks wait. */
 async function dispatchTurns(): Promise<void> {
   if (isDispatching) return;
@@ -308,8 +313,7 @@ async function runTurn(queue: FairQueue): Promise<void> {
   const startedAt = realTime.now();
   const shortTurnMs = Math.max(MIN_TURN_MS, Math.min(TIME_SLICE_MS, ROUND_MS / accountCount) / taskCount);
   turn = { account, endsAt: startedAt + (queue === longTurns ? LONG_TURN_MS : shortTurnMs) };
-  // The task may pass through many promises. Node's next tick comes after all of them.
-  await new Promise<void>(storage === undefined ? queueTimeSlice : unwrapFake("nextTick", getNodeProcess().nextTick));
+  await waitForNextTick();
   turn = undefined;
   if (queue === longTurns) nextLongTurnAt = 2 * realTime.now() - startedAt;
   if (account.isLimited) account.chargeTurn(startedAt);

@@ -5,7 +5,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
+import { isTurnOver, waitForNextTick, waitForTurn } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, closeStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
 import type { MemoryBudget, MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
@@ -51,6 +51,9 @@ const MAX_CONNECT_BYTES = 6 * 64 * 1024;
 const HIGH_WATER_BYTES = 16 * 1024;
 const HIGH_WATER_PACKETS = 32;
 
+/** The type of a SUBSCRIBE, in the upper half of its first byte. */
+const SUBSCRIBE = 8;
+
 /** Whether a chunk is written by itself, and not copied. It fills the queue, so no further event follows it. */
 function isLong({ length }: Uint8Array): boolean {
   return length > HIGH_WATER_BYTES;
@@ -89,9 +92,18 @@ export class PacketStream {
 
   /** Whether the next packet is a short PUBLISH that has arrived completely. */
   get hasNextPublish(): boolean {
+    return this.#hasNext(PUBLISH);
+  }
+
+  /** Whether the next packet is a short SUBSCRIBE that has arrived completely. */
+  get hasNextSubscribe(): boolean {
+    return this.#hasNext(SUBSCRIBE);
+  }
+
+  #hasNext(type: number): boolean {
     const { bytes } = this.#input;
     // Three bytes hold each length below 16 KiB, and cannot be a malformed one.
-    const size = bytes[0] >> 4 === PUBLISH ? parsePacketSize(bytes.subarray(0, 3)) : undefined;
+    const size = bytes[0] >> 4 === type ? parsePacketSize(bytes.subarray(0, 3)) : undefined;
     return size !== undefined && bytes.length >= size.headerBytes + size.remainingLength;
   }
 
@@ -205,6 +217,14 @@ export class PacketStream {
   get backpressure(): Promise<void> | undefined {
     // After a failed write, nothing is being written any more.
     return this.#queuedBytes > HIGH_WATER_BYTES || this.#queue.length > HIGH_WATER_PACKETS ? this.#writing : undefined;
+  }
+
+  /**
+   * Lets the packets that are queued in this task and its promises share a write. A write takes longer than to make a
+   * dozen small packets. Live events are not gathered, since thousands of clients would then write without a pause.
+   */
+  gatherWrites(): void {
+    this.#writing ??= waitForNextTick().then(() => this.#writeAll());
   }
 
   /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */

@@ -15,15 +15,18 @@ import { parseEpochMs } from "../../platform/time/clock.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
-import { type Mark, planQuery, type Route, type RouteIndex } from "./route.ts";
+import { type Mark, MAX_QUERY_CHARACTERS, planQuery, type Route, type RouteIndex } from "./route.ts";
 import type { LiveEvent, RetainedRequest, SessionSubscription } from "./sessions.ts";
 import { reserveEvent } from "./stored_range.ts";
 
 /** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
 const CLOCK_TOLERANCE_MS = 2000;
 
-/** Maximum number of subscriptions in a search. Each has up to two filters, and beyond 16, NATS reads all topics. */
-const MAX_SEARCHED_SUBSCRIPTIONS = 8;
+/** Maximum number of subscriptions in a search. To begin a search takes as long as to send dozens of messages. */
+const MAX_SEARCHED_SUBSCRIPTIONS = 512;
+
+/** The same on a stream. Each subscription has up to two filters, and beyond 16, NATS reads all topics. */
+const MAX_SEARCHED_ON_STREAM = 8;
 
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
 const MAX_SENT_EVENTS = 1000;
@@ -36,6 +39,8 @@ export class RetainedSender implements Sender {
   readonly #waiting = new Map<SessionSubscription, RetainedRequest>();
   /** The subscriptions of the running search. */
   #searching = new Map<SessionSubscription, RetainedRequest>();
+  /** The time from which an event may be from after a SUBSCRIBE of that search, in milliseconds since 1970. */
+  #recentSinceMs = 0;
   #earlyEvents = new Map<string, LiveEvent>();
   /** The recent events that a search has sent, by their topics. The feed may offer them again. */
   readonly #sentEvents = new Map<string, { readonly id: string; readonly receivers: WeakSet<SessionSubscription> }>();
@@ -60,7 +65,7 @@ export class RetainedSender implements Sender {
       if (retained === undefined) feed.resumeRoute(route);
       else if (retained !== this.#searching.get(subscription)) this.#waiting.set(subscription, retained);
     }
-    if (!this.#isRunning) this.#searchAll().catch(this.#client.fail);
+    if (!this.#isRunning && this.#isSearchDue()) this.#searchAll().catch(this.#client.fail);
   }
 
   /** Returns those subscriptions that have not just received a live event as a retained message. */
@@ -100,13 +105,36 @@ export class RetainedSender implements Sender {
     this.#retry?.();
   }
 
+  get #maxSearched(): number {
+    const { replay, tombstones } = this.#client.host.bus.capabilities;
+    return replay && !tombstones ? MAX_SEARCHED_ON_STREAM : MAX_SEARCHED_SUBSCRIPTIONS;
+  }
+
+  /** Whether to search now. A SUBSCRIBE that has arrived already joins the search, and calls {@linkcode send}. */
+  #isSearchDue(): boolean {
+    const { size } = this.#waiting;
+    return size > 0 && (size >= this.#maxSearched || !this.#client.packets.hasNextSubscribe);
+  }
+
+  /** Takes the first waiting subscriptions whose earlier events have been passed on, as many as fit in a query. */
+  #takeWaiting(): Map<SessionSubscription, RetainedRequest> {
+    const taken = new Map<SessionSubscription, RetainedRequest>();
+    let characters = 0;
+    for (const [subscription, request] of this.#waiting.entries().take(this.#maxSearched)) {
+      if (!subscription.feed.hasPassed(request.mark.count)) continue;
+      for (const filter of subscription.route.filters.filters) characters += filter.length + 1;
+      if (characters > MAX_QUERY_CHARACTERS) break;
+      taken.set(subscription, request);
+      this.#waiting.delete(subscription);
+    }
+    return taken;
+  }
+
   async #searchAll(): Promise<void> {
     this.#isRunning = true;
-    while (this.#waiting.size > 0) {
+    while (this.#isSearchDue()) {
       const [[{ feed }, oldest]] = this.#waiting;
-      const next = this.#waiting.entries().take(MAX_SEARCHED_SUBSCRIPTIONS);
-      this.#searching = new Map(next.filter(([, { mark }]) => feed.hasPassed(mark.count)));
-      for (const subscription of this.#searching.keys()) this.#waiting.delete(subscription);
+      this.#searching = this.#takeWaiting();
       await (this.#searching.size > 0 ? this.#search(feed.options) : feed.flush(oldest.mark));
       if (isTurnOver()) await waitForTurn();
     }
@@ -117,6 +145,7 @@ export class RetainedSender implements Sender {
 
   async #search({ bus, onMissed }: FeedOptions): Promise<void> {
     const { filters, index } = planQuery(Array.from(this.#searching.keys(), ({ route }) => route));
+    this.#recentSinceMs = Math.min(...this.#searching.values().map(({ epochMs }) => epochMs)) - CLOCK_TOLERANCE_MS;
     const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
     const query = this.#query = bus.subscribe(filters, options);
     while (await this.#sendNext(query, index)) if (isTurnOver()) await waitForTurn();
@@ -133,39 +162,36 @@ export class RetainedSender implements Sender {
   async #sendNext(query: RawSubscription, index: RouteIndex): Promise<boolean> {
     const { value: event } = await query.next();
     if (event === undefined) return false;
+    // An event from after a SUBSCRIBE is in the feed, too.
+    const isRecent = parseEpochMs(event.time) >= this.#recentSinceMs;
     // Older values of its topic may be among the stored events.
-    if (this.#isRecent(event)) await this.#client.session.feed?.flushStored();
-    await this.#sendWithBackpressure(event, index.match(event.topic));
+    if (isRecent) await this.#client.session.feed?.flushStored();
+    const routes = index.match(event.topic);
+    if (!this.#trySend(event, routes, isRecent)) await this.#waitToSend(event, routes, isRecent);
     return true;
   }
 
-  /** Whether an event may be from after a SUBSCRIBE of the running search, so that the feed has it, too. */
-  #isRecent({ time }: RawEvent): boolean {
-    const eventMs = parseEpochMs(time);
-    return this.#searching.values().some(({ epochMs }) => eventMs >= epochMs - CLOCK_TOLERANCE_MS);
-  }
-
-  #sendWithBackpressure(event: RawEvent, routes: readonly Route[]): Promise<void> {
+  /** Keeps an event that backpressure has blocked, and resolves once it is sent. */
+  #waitToSend(event: RawEvent, routes: readonly Route[], isRecent: boolean): Promise<void> {
     const { host: { waiting }, fail } = this.#client;
     const reason =
       "this subscriber read too slowly: the server has no memory left for unsent large events; read faster";
     const owner = { drop: () => fail(new SlowConsumerError(reason)) };
     return new Promise((resolve) => {
       this.#retry = () => {
-        if (!this.#trySend(event, routes)) return reserveEvent(waiting, event, owner);
+        if (!this.#trySend(event, routes, isRecent)) return reserveEvent(waiting, event, owner);
         waiting.release(event, owner);
         this.#retry = undefined;
         resolve();
       };
-      this.#retry();
+      reserveEvent(waiting, event, owner);
     });
   }
 
   /** Returns `false` if the event has to wait. */
-  #trySend(event: RawEvent, routes: readonly Route[]): boolean {
+  #trySend(event: RawEvent, routes: readonly Route[], isRecent: boolean): boolean {
     const { id, topic } = event;
-    const { session } = this.#client;
-    const isRecent = this.#isRecent(event);
+    const { packets, session } = this.#client;
     // The feed will deliver it after the older values, which it must not overtake.
     const queuedRoutes = isRecent ? session.feed?.findRoutesBehindOlder(event) : undefined;
     const subscriptions = session.findSubscriptions(routes).filter((key) => {
@@ -173,6 +199,7 @@ export class RetainedSender implements Sender {
       if (request === undefined || request !== this.#searching.get(key)) return false;
       return !isAfter(request.earlyEvents.get(topic), request.mark) && !queuedRoutes?.includes(key.route);
     });
+    packets.gatherWrites();
     const result = this.#outbox.offer(event, subscriptions, "retained", this);
     if (result !== "taken") return result === "declined";
     if (isRecent) {

@@ -11,7 +11,7 @@ import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
 
 /** Maximum characters of the filters of a query. Beyond that, it reads all events, since a server may refuse it. */
-const MAX_QUERY_CHARACTERS = 16_000;
+export const MAX_QUERY_CHARACTERS = 16_000;
 
 const NO_ROUTES: ReadonlyMap<RouteTarget, readonly Route[]> = new Map();
 

@@ -1,5 +1,6 @@
 /** A subscription sends retained messages, and then live ones. */
 import assert from "node:assert/strict";
+import type { ISubscribePacket } from "mqtt-packet";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { DURABLE, PacketClient } from "./packet_client.ts";
@@ -8,10 +9,10 @@ import { serveDirectory } from "./served_directory.ts";
 const RETAINED = { headers: { retain: "true" } };
 
 /** Calls a function whenever a search for retained events is about to begin. */
-function beforeSearch(bus: RawBus, call: () => void): void {
+function beforeSearch(bus: RawBus, call: (filters: readonly string[]) => void): void {
   const subscribe = bus.subscribe.bind(bus);
   bus.subscribe = (filter, options) => {
-    if (options?.from === "retained") call();
+    if (options?.from === "retained") call([filter].flat());
     return subscribe(filter, options);
   };
 }
@@ -83,4 +84,49 @@ Deno.test("a client that leaves during its retained messages receives all of the
     retain: true,
   });
   assert.deepEqual(await second.texts(2), ["a", "b"]);
+});
+
+/** Returns a SUBSCRIBE for each topic. Its identifier is the number of the topic, from 1. */
+function toSubscribes(topics: readonly string[]): ISubscribePacket[] {
+  return topics.map((topic, at) => ({ cmd: "subscribe", messageId: at + 1, subscriptions: [{ topic, qos: 0 }] }));
+}
+
+Deno.test("SUBSCRIBEs that arrive together share a search, and each retained message follows its SUBACK", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const topics = Array.from({ length: 50 }, (_, at) => `${at + 1}`);
+  for (const topic of topics) await bus.publish(topic, "on", RETAINED);
+  const searches: (readonly string[])[] = [];
+  beforeSearch(bus, (filters) => searches.push(filters));
+  using client = await PacketClient.connect(served.url);
+  await client.send(...toSubscribes(topics));
+  const acknowledged = new Set<string>();
+  const received = [];
+  while (received.length < topics.length) {
+    const packet = await client.nextOfAnyType();
+    if (packet?.cmd === "suback") acknowledged.add(`${packet.messageId}`);
+    else received.push(packet?.cmd === "publish" && acknowledged.has(packet.topic) && packet.topic);
+  }
+  assert.deepEqual([received, searches], [topics, [topics]]);
+});
+
+Deno.test("a SUBSCRIBE with many long filters searches only their topics", async () => {
+  await using served = await serveDirectory();
+  const topics = Array.from({ length: 300 }, (_, at) => `${at}`.padEnd(55, "x"));
+  await Promise.all(topics.map((topic) => served.bus.publish(topic, topic, RETAINED)));
+  const searched: string[] = [];
+  beforeSearch(served.bus, (filters) => searched.push(...filters));
+  using client = await PacketClient.connect(served.url);
+  await client.send({ cmd: "subscribe", messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 0 })) });
+  assert.deepEqual(new Set(await client.texts(topics.length)), new Set(topics));
+  assert.deepEqual(searched, topics);
+});
+
+Deno.test("a refused SUBSCRIBE does not hold up the retained message of the one before it", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  await bus.publish("a", "on", RETAINED);
+  using client = await PacketClient.connect(served.url);
+  await client.send(...toSubscribes(["a", "#/invalid"]));
+  assert.deepEqual(await client.texts(1), ["on"]);
 });
