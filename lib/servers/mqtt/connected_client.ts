@@ -33,11 +33,10 @@ export interface ClientHost {
   readonly inbound: { bytes: number; readonly maxBytes: number; readonly onFull: () => void };
   /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
-  /**
-   * Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the
-   * client.
-   */
+  /** Receives a kind of error, and a sentence about a fault of the server. */
   readonly warn: (kind: string, message: string) => void;
+  /** Receives a client and a kind of error, and a sentence about missed events. MQTT cannot report them to the client. */
+  readonly logMissed: (kind: string, message: string) => void;
   /** Receives a client and a kind of error, and a sentence about a message that was acknowledged but not stored. */
   readonly logDroppedMessage: (kind: string, message: string) => void;
 }

@@ -55,6 +55,8 @@ export interface ConnectionStatus {
   readonly publishedBytes: number;
   /** Number of its messages that the server has dropped, since MQTT 3.1.1 cannot report a refusal. */
   readonly dropped: number;
+  /** Number of times that it has missed events, such as pruned ones, if its interface is `mqtt`; otherwise 0. */
+  readonly gaps: number;
   /** The lag: the age of the oldest event that the client has yet to read, in milliseconds; 0 if there is none. */
   readonly behindMs: number;
   /** Bytes queued for the client, if its interface is `websocket`; otherwise 0. */
@@ -62,7 +64,7 @@ export interface ConnectionStatus {
 }
 
 /** The reading side of a client. The list asks it on demand, so that delivery keeps no state for the list. */
-export interface ClientReader extends Partial<Pick<ConnectionStatus, "groups" | "queuedBytes">> {
+export interface ClientReader extends Partial<Pick<ConnectionStatus, "groups" | "gaps" | "queuedBytes">> {
   /** The time of the oldest event that the client has yet to read. */
   readonly unreadTime: string | undefined;
   listFilters(): Iterable<string>;
@@ -79,6 +81,8 @@ export class Traffic {
   publishedBytes = 0;
   /** Refused messages of clients whose protocol cannot report a refusal. */
   dropped = 0;
+  /** Times that a client has missed events, if its protocol cannot report that. */
+  gaps = 0;
   /** Events sent, counted once for each client. */
   delivered = 0;
   deliveredBytes = 0;
@@ -286,6 +290,7 @@ export class ClientRecord {
       published: this.#published,
       publishedBytes: this.#publishedBytes,
       dropped: this.#dropped,
+      gaps: this.#reader?.gaps ?? 0,
       behindMs: this.behindMs,
       queuedBytes: this.#reader?.queuedBytes ?? 0,
     };
