@@ -1,7 +1,8 @@
 #!/bin/bash
 # Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a SQLite bus, each with a cursor, a
-# key, schedules, and a job in each state. NUMBER-attempts.tar.gz has two more buses, with suspected poison jobs, a
-# restarting job and the output of a batch. The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
+# key, schedules, a job in each state, and MQTT sessions. NUMBER-attempts.tar.gz has two more buses, with suspected
+# poison jobs, a restarting job and the output of a batch. It needs sqlite3 and mosquitto_sub.
+# The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
 set -euo pipefail
 ollie=("$@")
 samples=$(realpath "$(dirname "$0")")
@@ -34,6 +35,20 @@ hold() {
   rm started
 }
 
+# Leaves the session of a sleeping client, with a plain and a shared subscription and a will that waits for a day.
+sleep_in_session() {
+  "${ollie[@]}" hub --listen 0 --mqtt 0 "$1" 2>log &
+  local hub=$! url
+  until url=$(grep -o 'mqtt://[0-9.:]*' log); do kill -0 $hub; sleep 0.1; done
+  mosquitto_sub -h 127.0.0.1 -p "${url##*:}" -V 5 -i porch -c -x 4294967295 -q 1 -t mail/waiting \
+    -t '$share/pool/mail/cancelled' --will-topic status --will-payload gone -D will will-delay-interval 86400 &
+  until "${ollie[@]}" sessions "$1" | grep -q mail/waiting; do kill -0 $!; sleep 0.1; done
+  kill -KILL $!
+  kill $hub
+  wait
+  rm log
+}
+
 # The reserves are random bytes, and cursors/ has the paths of this machine.
 pack() {
   local format
@@ -50,6 +65,7 @@ for bus in dir:directory sqlite:database; do
   "${ollie[@]}" pub --key order-1 --header tenant=a -d done $bus mail.done
   "${ollie[@]}" events --cursor "${bus#*:}.cursor" $bus
   for state in dead retrying running; do "${ollie[@]}" pub -d $state $bus mail.$state; done
+  sleep_in_session $bus
   work $bus
   "${ollie[@]}" pub --at 2200-01-01T00:00:00Z --key tea --header published-by=ann -d tea $bus reminder:ann
   "${ollie[@]}" pub --cron '0 3 29 2 *' --tz UTC -d all $bus backup

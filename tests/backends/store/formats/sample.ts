@@ -29,3 +29,11 @@ export function readTables(file: string): string {
   const sql = resources.adopt(new Sqlite(file, { readOnly: true }), (sql) => sql.close());
   return `${sql.readPragma("user_version")}\n${sql.readSchema()}`;
 }
+
+/** Sets the clock back to just after a sample was made, when its key holds and its retry is not due. */
+export function rewindClock(directory: string): Disposable {
+  const { now } = Date;
+  const ageMs = now() - Number(Deno.statSync(`${directory}/database`).mtime) - 1000;
+  Date.now = () => now() - ageMs;
+  return { [Symbol.dispose]: () => void (Date.now = now) };
+}

@@ -6,15 +6,7 @@ import { within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readTexts, runSql } from "../../sqlite/database.ts";
 import { WatchedDisk } from "../watched_disk.ts";
-import { locateBus, MAILS, readTables, STORES, unpackSample } from "./sample.ts";
-
-/** Sets the clock back to just after a sample was made, when its key holds and its retry is not due. */
-function rewindClock(directory: string): Disposable {
-  const { now } = Date;
-  const ageMs = now() - Number(Deno.statSync(`${directory}/database`).mtime) - 1000;
-  Date.now = () => now() - ageMs;
-  return { [Symbol.dispose]: () => void (Date.now = now) };
-}
+import { locateBus, MAILS, readTables, rewindClock, STORES, unpackSample } from "./sample.ts";
 
 for (let format = FIRST_FORMAT; format <= FORMAT; format++) {
   for (const store of STORES) {
