@@ -80,6 +80,10 @@ const SUBCOMMANDS: Subcommands = {
   },
   stat: { summary: "print statistics of a bus", load: () => importPath("./lib/cli/commands/stat.ts") },
   clients: { summary: "list the clients of a hub", load: () => importPath("./lib/cli/commands/clients.ts") },
+  sessions: {
+    summary: "list and delete the stored sessions of MQTT clients",
+    load: () => importPath("./lib/cli/commands/sessions.ts"),
+  },
   doctor: {
     summary: "check a bus for problems",
     load: () => importPath("./lib/cli/commands/doctor/mod.ts"),

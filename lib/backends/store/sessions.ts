@@ -55,8 +55,14 @@ export class StoredSessions implements SessionStore {
   async list(): Promise<SessionStatus[]> {
     type Row = [user: string, client: string, filters: string, disconnected: number | null, expires: number | null];
     const select = `SELECT user, client, (SELECT json_group_array(filter) FROM subscriptions WHERE session = number),
-      disconnected, expires FROM sessions WHERE lifetime IS NOT 0 AND ifnull(expires > ?, true) ORDER BY user, client`;
-    const rows = await useDatabase(this.#host, ({ sql }) => sql.allArrays<Row>(select, Date.now()));
+      iif(process IN dead, ?1, disconnected), iif(process IN dead, ?1 + lifetime, expires)
+      FROM sessions WHERE lifetime IS NOT 0 AND ifnull(expires > ?1, true) ORDER BY user, client`;
+    const rows = await useDatabase(this.#host, ({ sql }) => {
+      // The clients of a killed server are offline, although no other server has released their sessions yet.
+      const processes = sql.allArrays<[string]>("SELECT DISTINCT process FROM sessions WHERE process NOT NULL").flat();
+      const dead = JSON.stringify(processes.filter((process) => !this.#host.isAlive(process)));
+      return sql.allArrays<Row>(`WITH dead AS (SELECT value FROM json_each(?2)) ${select}`, Date.now(), dead);
+    });
     return (rows ?? []).map(([user, client, filters, disconnected, expires]) => ({
       user,
       client,

@@ -124,7 +124,8 @@ export class ClientLimiter {
     const [word, unit] = LIMITS[limit];
     const reason = `${JSON.stringify(name)} is limited to ${value} ${unit}`;
     this.#hits.set(word, (this.#hits.get(word) ?? 0) + 1);
-    this.#log(word, `${reason}, and has reached that limit; --limit ${word}=N changes it`);
+    const cleanup = limit === "sessions" ? ", and ollie sessions delete frees those of offline clients" : "";
+    this.#log(word, `${reason}, and has reached that limit; --limit ${word}=N changes it${cleanup}`);
     return `${reason}; ${remedy}, or ask the operator for a higher --limit ${word}=N`;
   }
 

@@ -137,6 +137,6 @@ function createFullError(): MqttError {
   return new MqttError(
     Reason.quotaExceeded,
     `cannot keep a session: this user has ${MAX_SESSIONS} already; connect with a clean session, ` +
-      "or let the operator delete those of clients that will not return",
+      "or ask the operator to free some with ollie sessions delete",
   );
 }

@@ -106,6 +106,7 @@ const OFFERS: Offers = [
   ["ollie pub -- al", ["alpha"]],
   ["ollie hub m", ["mem:"]],
   ["ollie clients ", ["ws://", "wss://"]],
+  ["ollie sessions del", ["delete"]],
   ["ollie tick ", ["a space", "alpha", "beta", "sqlite:"]],
   ["ollie 9p ", ["ls", "rdwr", "rdwrs", "read", "stat", "write"]],
   ["ollie 9p -a unix:socket read e", ["error", "event", "event.json"]],

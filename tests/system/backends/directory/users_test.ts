@@ -31,6 +31,7 @@ async function useEverything(machine: Machine, user: User, before: readonly User
   assert.equal(await succeed("ollie work -g g -e plain --announce --drain $bus -- cat"), lines([user]));
   assert.equal(await succeed(`ollie sub -e delayed -c ${all.length} $bus`), lines(all));
   await succeed("ollie tick $bus; ollie later $bus; ollie jobs $bus; ollie topics $bus; ollie stat $bus");
+  await succeed("ollie sessions $bus; ollie sessions delete --older-than 1d $bus 2>&1");
   await succeed("ollie prune --older-than 1d $bus");
 
   {
