@@ -122,7 +122,7 @@ async function deleteNamed(
     if (refusal === undefined) accepted.push(found[0]);
     else logLine("ollie sessions", `cannot delete the session of ${JSON.stringify(client)}: ${refusal}`);
   }
-  await deleteAll(store, accepted);
+  logLine("ollie sessions", `deleted ${pluralize(await deleteAll(store, accepted), "session")}`);
   return accepted.length === clients.length ? 0 : 1;
 }
 

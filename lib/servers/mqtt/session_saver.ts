@@ -42,6 +42,8 @@ export class SessionSaver {
   readonly #store: SessionServer;
   readonly #sharedFeeds: SharedFeeds;
   readonly #changed = new Set<SessionLease>();
+  /** The last changes of closed connections, whose save has failed. Their wills wait for it. */
+  #unsaved: SessionChange[] = [];
   #next: Batch | undefined;
   #running: Promise<void> = Promise.resolve();
 
@@ -72,6 +74,11 @@ export class SessionSaver {
     return batch.saved;
   }
 
+  /** Whether the end of a connection has yet to be saved. Its session must not be opened before. */
+  get hasUnsaved(): boolean {
+    return this.#unsaved.length > 0;
+  }
+
   /** Saves all changes, without a sync. */
   saveAll(): Promise<void> {
     const batch = this.#findBatch();
@@ -93,7 +100,7 @@ export class SessionSaver {
     const hasShares = isComplete || urgent.values().some(({ session }) => this.#hasShares(session));
     const leases = [...hasShares ? urgent.union(this.#changed) : urgent];
     for (const lease of leases) this.#changed.delete(lease);
-    const changes = leases.map(takeChange);
+    const changes = [...leases.map(takeChange), ...this.#unsaved.splice(0)];
     const named = changes.flatMap(({ subscriptions }) => subscriptions.flatMap(({ share }) => share ?? []));
     const shares = hasShares ? this.#sharedFeeds.takePositions(named) : new Map();
     if (changes.length === 0 && shares.size === 0) return;
@@ -104,12 +111,13 @@ export class SessionSaver {
         lease.owner.takeOver();
       }
     } catch (error) {
-      for (const [index, { subscriptions, unsubscribed }] of changes.entries()) {
-        const { changedFilters } = leases[index];
+      this.#unsaved = changes.filter(({ release }) => release !== undefined);
+      for (const [index, lease] of leases.entries()) {
+        const { subscriptions, unsubscribed, release } = changes[index];
         for (const filter of [...unsubscribed, ...subscriptions.map(({ filter }) => filter)]) {
-          changedFilters.add(filter);
+          lease.changedFilters.add(filter);
         }
-        if (leases[index].release === undefined) this.#changed.add(leases[index]);
+        if (release === undefined && lease.release === undefined) this.#changed.add(lease);
       }
       throw error;
     }

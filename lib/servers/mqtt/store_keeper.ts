@@ -15,11 +15,20 @@ import { MqttSession } from "./session.ts";
 import { SessionProducer } from "./session_producer.ts";
 import { type SessionLease, SessionSaver } from "./session_saver.ts";
 import { restoreSession, type SessionState } from "./session_state.ts";
-import { type OpenedSession, type OpenRequest, parseSessionName, type SessionKeeper } from "./sessions.ts";
+import {
+  formatSessionName,
+  type OpenedSession,
+  type OpenRequest,
+  parseSessionName,
+  type SessionKeeper,
+} from "./sessions.ts";
 import { publishWill, type Will } from "./will.ts";
 
 /** Maximum number of stored sessions of a user without limits. On a server without tokens, all clients are one user. */
 const MAX_SESSIONS = 100_000;
+
+/** Time for which a login outlasts the delay of its will, in milliseconds. The delay begins once the session is saved. */
+const LOGIN_GRACE_MS = 60_000;
 
 /** The sessions of a server on a directory or a SQLite bus. */
 export class StoreKeeper implements SessionKeeper {
@@ -27,7 +36,7 @@ export class StoreKeeper implements SessionKeeper {
   readonly #store: SessionServer;
   readonly #host: ClientHost;
   readonly #leases = new WeakMap<MqttSession, SessionLease>();
-  /** The logins of the wills that wait, by lease. The bus stores no token. */
+  /** The logins of the wills that wait, by the names of their sessions. The bus stores no token. */
   readonly #logins = new Map<string, { readonly logIn: Will["logIn"]; readonly dueAt: number }>();
   #ticking: Promise<void> | undefined;
 
@@ -43,8 +52,15 @@ export class StoreKeeper implements SessionKeeper {
     const ids = { user, client, lease: crypto.randomUUID() };
     const maxSessions = limits?.maxSessions ?? MAX_SESSIONS;
     const request = { ...ids, isClean, lifetimeMs, will: will && toStoredWill(will, user), maxSessions };
+    if (this.#saver.hasUnsaved && !isClean) await this.#saver.saveAll();
     const lastWill = await this.#store.findDueWill(request);
-    if (lastWill !== undefined) await this.#publishWill(lastWill);
+    if (lastWill !== undefined && !await this.#publishWill(lastWill)) {
+      throw new MqttError(
+        Reason.serverUnavailable,
+        "cannot publish the last will of this client now; connect again later",
+      );
+    }
+    this.#logins.delete(name);
     const stored = await this.#store.open(request);
     if (stored === "full") throw limits?.recordFullSessions() ?? createFullError();
     const isPresent = stored !== "new";
@@ -68,8 +84,10 @@ export class StoreKeeper implements SessionKeeper {
     return { session, isPresent };
   }
 
-  async release(_name: string, session: MqttSession, will?: Will): Promise<void> {
+  async release(name: string, session: MqttSession, will?: Will): Promise<void> {
     const lease = this.#leases.get(session);
+    const delayMs = Math.min(will?.delayMs ?? 0, session.lifetimeMs);
+    if (will !== undefined) this.#logins.set(name, { logIn: will.logIn, dueAt: Date.now() + delayMs });
     if (lease !== undefined) await this.#releaseLease(lease, will).catch(this.#warn);
     session.storage = undefined;
     for (const filter of session.subscriptions.keys()) {
@@ -85,10 +103,10 @@ export class StoreKeeper implements SessionKeeper {
     const stored = will && toStoredWill(will, user, session);
     lease.release = { lifetimeMs, will: stored };
     await this.#saver.save(lease);
-    if (will === undefined || stored === undefined || lease.isLost) return;
-    const delayMs = Math.min(will.delayMs, lifetimeMs);
-    this.#logins.set(lease.lease, { logIn: will.logIn, dueAt: Date.now() + delayMs });
-    if (delayMs === 0) await this.#settleWill({ user, client, lease: lease.lease, event: stored.event });
+    if (stored === undefined || lease.isLost) return;
+    if (Math.min(stored.delayMs, lifetimeMs) === 0) {
+      await this.#settleWill({ user, client, lease: lease.lease, event: stored.event });
+    }
   }
 
   tick(): Promise<void> {
@@ -100,9 +118,8 @@ export class StoreKeeper implements SessionKeeper {
     const now = Date.now();
     const wills = await this.#store.sweep();
     await Promise.all(wills.map((will) => this.#settleWill(will)));
-    if (wills.length > 0) return;
-    // The client has returned, or another server has published its will.
-    for (const [lease, { dueAt }] of this.#logins) if (dueAt < now) this.#logins.delete(lease);
+    if (wills.length > 0 || this.#saver.hasUnsaved) return;
+    for (const [name, { dueAt }] of this.#logins) if (dueAt < now - LOGIN_GRACE_MS) this.#logins.delete(name);
   }
 
   async close(): Promise<void> {
@@ -116,9 +133,9 @@ export class StoreKeeper implements SessionKeeper {
     if (await this.#publishWill(will)) await this.#store.deleteWill(will);
   }
 
-  #publishWill({ client, lease, event }: DueWill): Promise<boolean> {
+  #publishWill({ user, client, lease, event }: DueWill): Promise<boolean> {
     const { topic, payload, headers } = JSON.parse(event);
-    const { logIn } = this.#logins.get(lease) ?? {};
+    const { logIn } = this.#logins.get(formatSessionName(user, client)) ?? {};
     const parsed: BatchEvent = { topic, payload: Uint8Array.fromBase64(payload), options: { headers } };
     return publishWill(this.#host, parsed, { client, logIn, key: `will ${lease}` });
   }

@@ -9,6 +9,7 @@ import { Client, runFor } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import { LimitError } from "../auth/usage.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { ClientHost } from "./connected_client.ts";
@@ -66,6 +67,7 @@ export async function publishWill(
     return true;
   } catch (error) {
     report(`cannot publish the will of ${JSON.stringify(client)}: ${errorMessage(error)}`);
-    return !(error instanceof BusError && (error.retryable || error.code === "failed"));
+    // A user's limit may last for ever, and its client cannot return before its will is settled.
+    return error instanceof LimitError || !(error instanceof BusError && (error.retryable || error.code === "failed"));
   }
 }

@@ -55,8 +55,6 @@ export interface ConnectionStatus {
   readonly publishedBytes: number;
   /** Number of its messages that the server has dropped, since MQTT 3.1.1 cannot report a refusal. */
   readonly dropped: number;
-  /** Number of times that it has missed events, such as pruned ones, if its interface is `mqtt`; otherwise 0. */
-  readonly gaps: number;
   /** The lag: the age of the oldest event that the client has yet to read, in milliseconds; 0 if there is none. */
   readonly behindMs: number;
   /** Bytes queued for the client, if its interface is `websocket`; otherwise 0. */
@@ -64,7 +62,7 @@ export interface ConnectionStatus {
 }
 
 /** The reading side of a client. The list asks it on demand, so that delivery keeps no state for the list. */
-export interface ClientReader extends Partial<Pick<ConnectionStatus, "groups" | "gaps" | "queuedBytes">> {
+export interface ClientReader extends Partial<Pick<ConnectionStatus, "groups" | "queuedBytes">> {
   /** The time of the oldest event that the client has yet to read. */
   readonly unreadTime: string | undefined;
   listFilters(): Iterable<string>;
@@ -290,7 +288,6 @@ export class ClientRecord {
       published: this.#published,
       publishedBytes: this.#publishedBytes,
       dropped: this.#dropped,
-      gaps: this.#reader?.gaps ?? 0,
       behindMs: this.behindMs,
       queuedBytes: this.#reader?.queuedBytes ?? 0,
     };

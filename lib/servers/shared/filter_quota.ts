@@ -8,7 +8,7 @@
 import { createCeilingWarning } from "../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import type { Visitor } from "../auth/visitor.ts";
+import type { Usage } from "../auth/usage.ts";
 
 /** Number of filters that each client may have beyond the maximum, so that greedy clients lock out no others. */
 export const GUARANTEED_FILTERS = 16;
@@ -18,7 +18,7 @@ export interface FilterOwner {
   /** Number of the client's filters. */
   readonly filters: number;
   /** The client's user, if that user has limits. */
-  readonly user?: Visitor["user"];
+  readonly user?: Pick<Usage, "maxFilters"> | undefined;
 }
 
 /** Options of a {@linkcode FilterQuota}. */

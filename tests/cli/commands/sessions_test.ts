@@ -64,7 +64,10 @@ for (const store of ["dir:", "sqlite:"]) {
     await scene.connect("bob", "awake");
     const { code, stderr } = await scene.remove("missing", "both", "awake", "own");
     assert.equal(code, 1);
-    assert.match(stderr, /"missing": no such.*\n.*"both": several users.*\n.*"awake": the client is connected.*\n$/);
+    assert.match(
+      stderr,
+      /"missing": no such.*\n.*"both": several users.*\n.*"awake": the client is connected.*\n.*deleted 1 session\n$/,
+    );
     assert.equal((await scene.remove("--user", "bob", "both")).code, 0);
     assert.deepEqual(await scene.listNames(), ["both\tann", "awake\tbob"]);
     assert.equal((await scene.connect("ann", "own")).isSessionPresent, false);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { MemoryKeeper } from "../../../lib/servers/mqtt/memory_keeper.ts";
 import { secondsLater } from "../../support/clock.ts";
 
+const WILL = { client: "a", toEvent: () => ({ topic: "a", payload: "" }), logIn: () => Promise.reject() };
 const owner = { takeOver: () => Promise.reject(new Error("the session is free")) };
 
 /** Opens a session, and returns whether it was there. */
@@ -68,7 +69,7 @@ for (const [delayMs, lifetimeMs] of [[60_000, 600_000], [600_000, 60_000]]) {
   Deno.test(`a will with a delay of ${delayMs} ms in a session of ${lifetimeMs} ms is due after the shorter`, async () => {
     let published = 0;
     const sessions = new MemoryKeeper(10, () => Promise.resolve(published++));
-    const will = { delayMs, bytes: 0 };
+    const will = { ...WILL, delayMs, bytes: 0 };
     const { session } = await sessions.open("a", { owner, isClean: true, lifetimeMs });
     await sessions.release("a", session, will);
     await tickLater(sessions, 50);
@@ -83,7 +84,7 @@ for (const [delayMs, lifetimeMs] of [[60_000, 600_000], [600_000, 60_000]]) {
 Deno.test("a will that is too large to wait is published at once", async () => {
   let published = 0;
   const sessions = new MemoryKeeper(10, () => Promise.resolve(published++));
-  const will = { delayMs: 60_000, bytes: 64_000 };
+  const will = { ...WILL, delayMs: 60_000, bytes: 64_000 };
   const { session } = await sessions.open("a", { owner, isClean: true, lifetimeMs: 60_000 });
   await sessions.release("a", session, will);
   assert.equal(published, 1);

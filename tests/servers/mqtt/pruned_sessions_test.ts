@@ -1,6 +1,6 @@
 /** Sleeping sessions do not keep their messages from a prune. The operator learns of the gaps. */
 import assert from "node:assert/strict";
-import { type ConnectionStatus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -30,8 +30,6 @@ for (const store of ["dir:", "sqlite:"]) {
       assert.deepEqual(await client.texts(1), [clientId === "other" ? "3" : "2"]);
     }
     assert.deepEqual(logged.map((line) => line.split(":")[0]), CLIENTS.map((id) => `"${id}" has missed events`));
-    const listed: ConnectionStatus[] = await (await fetch(`${hub.url}/connections`)).json();
-    assert.deepEqual(listed.map(({ gaps }) => gaps), [1, 1, 0]);
     assert.match(
       await (await fetch(`${hub.url}/metrics`)).text(),
       /^ollie_unreported_gaps_total{interface="mqtt"} 2$/m,

@@ -1,11 +1,13 @@
 /** The sessions and wills that a bus stores: through restarts of a server, and between two servers. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { ClientLimiter, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
 import { secondsLater } from "../../support/clock.ts";
 import { until } from "../../support/deadline.ts";
 import { recordSteps } from "../../support/disk_steps.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { type Connect, DURABLE, PacketClient } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
@@ -139,23 +141,23 @@ test("a sleeping client of a shared subscription gets only what the others have 
 });
 
 test("after a restart, a session gets only what its user's token allows", async (scene) => {
-  const fields = { ...DURABLE, username: "u", password: "s3cret" };
+  const fields = { ...DURABLE, username: "u", password: Buffer.from("s3cret") };
   await scene.restart({ tokens: await Tokens.parse("s3cret ann sub=a sub=b") });
   for (const filter of ["a", "b"]) await scene.sleep(filter, fields);
   for (const topic of ["a", "b"]) await scene.bus.publish(topic, topic);
   await scene.restart({ tokens: await Tokens.parse("s3cret ann sub=b\nother bob sub=a sub=b") });
-  assert.equal((await scene.connect({ ...fields, password: "other" })).isSessionPresent, false);
+  assert.equal((await scene.connect({ ...fields, password: Buffer.from("other") })).isSessionPresent, false);
   assert.deepEqual(await (await scene.connect(fields)).texts(1), ["b"]);
 });
 
 test("at a user's limit, a new session is refused, and the others stay", async (scene) => {
   const tokens = await Tokens.parse("s3cret ann sub=a\nother bob sub=a");
   await scene.restart({ tokens, limiter: new ClientLimiter({ sessions: 1 }) });
-  const fields = { ...DURABLE, username: "u", password: "s3cret" };
+  const fields = { ...DURABLE, username: "u", password: Buffer.from("s3cret") };
   await scene.sleep("a", fields);
   await assert.rejects(scene.connect({ ...fields, clientId: "second" }), { actual: 0x97 });
   await scene.connect({ ...fields, clientId: "clean", clean: true, properties: {} });
-  await scene.connect({ ...fields, password: "other" });
+  await scene.connect({ ...fields, password: Buffer.from("other") });
   assert.equal((await scene.connect(fields)).isSessionPresent, true);
 });
 
@@ -190,10 +192,25 @@ test("a server that stops publishes the wills of its clients", async (scene) => 
   assert.deepEqual(await scene.listTexts("status"), ["offline"]);
 });
 
+test("a server saves the end of a connection, and publishes its will, after a fault of the disk", async (scene) => {
+  const { sessions } = scene.bus;
+  assert(sessions !== undefined);
+  const store = sessions.addServer();
+  using _server = replaceMethod(sessions, "addServer", () => store);
+  await scene.restart();
+  const client = await scene.connect({ ...DURABLE, will: WILL });
+  {
+    using _fault = replaceMethod(store, "save", () => Promise.reject(new Error("the disk is full")));
+    await client.disconnect({ reasonCode: 4 });
+    await assert.rejects(scene.connect());
+  }
+  await until("the will", async () => (await scene.listTexts("status")).length === 1);
+});
+
 test("a will keeps its delay and its author through a restart", async (scene) => {
   const tokens = await Tokens.parse("s3cret ann pub=status");
   await scene.restart({ tokens });
-  await scene.connect({ ...DURABLE, will: DELAYED_WILL, username: "u", password: "s3cret" });
+  await scene.connect({ ...DURABLE, will: DELAYED_WILL, username: "u", password: Buffer.from("s3cret") });
   await scene.restart({ tokens });
   assert.deepEqual(await scene.listTexts("status"), []);
   using _ = secondsLater(61);

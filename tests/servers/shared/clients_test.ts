@@ -270,14 +270,3 @@ for (const store of ["dir:", "sqlite:"]) {
     assert.equal(JSON.parse(await read("access", "wide")).storage.bytes, 264);
   });
 }
-
-Deno.test("a hub counts the gap of an ntfy client whose messages were pruned", async () => {
-  using _console = captureConsole("error");
-  await using servers = await serveAll("sqlite:");
-  const publish = async (body: string) => (await fetch(`${servers.ntfy}/a`, { method: "POST", body })).json();
-  const { id } = await publish("read");
-  for (const text of ["pruned", "kept"]) await publish(text);
-  await servers.bus.prune({ keep: 1 });
-  assert.match(await (await fetch(`${servers.ntfy}/a/raw?poll=1&since=${id}`)).text(), /kept/);
-  assert.match(await servers.readMetrics(), /^ollie_unreported_gaps_total{interface="ntfy"} 1$/m);
-});
