@@ -25,7 +25,8 @@ import type { GroupDatabase, GroupHost, ProcessLock } from "./work/group_host.ts
 const SWEEP_SIZE = 1000;
 
 /** Ends connections at the time `?1`. A will is due after its delay, or when its session ends. */
-const RELEASE = `UPDATE sessions SET process = NULL, disconnected = ?1, expires = ?1 + lifetime,
+const RELEASE =
+  `UPDATE sessions SET disconnected = ?1, expires = ?1 + lifetime, process = iif(will ISNULL, NULL, process),
   will_due = ?1 + min(will_delay, ifnull(lifetime, will_delay))`;
 
 /** The sessions that have ended by the time `?1`, and have no will left. */
@@ -55,7 +56,7 @@ export class StoredSessions implements SessionStore {
   async list(): Promise<SessionStatus[]> {
     type Row = [user: string, client: string, filters: string, disconnected: number | null, expires: number | null];
     const select = `SELECT user, client, (SELECT json_group_array(filter) FROM subscriptions WHERE session = number),
-      iif(process IN dead, ?1, disconnected), iif(process IN dead, ?1 + lifetime, expires)
+      ifnull(disconnected, iif(process IN dead, ?1, NULL)), ifnull(expires, iif(process IN dead, ?1 + lifetime, NULL))
       FROM sessions WHERE lifetime IS NOT 0 AND ifnull(expires > ?1, true) ORDER BY user, client`;
     const rows = await useDatabase(this.#host, ({ sql }) => {
       // The clients of a killed server are offline, although no other server has released their sessions yet.
@@ -140,19 +141,25 @@ class StoredSessionServer implements SessionServer {
       for (let key: string | undefined = ""; (key = sql.get<{ key: string }>(findNext, key)?.key ?? undefined);) {
         const process = key;
         if (this.#host.isAlive(process)) continue;
-        await database.changeJobs(() => sql.run(`${RELEASE} WHERE process = ?2`, Date.now(), process), false);
+        await database.changeJobs(() => {
+          sql.run(`${RELEASE} WHERE process = ?2 AND disconnected ISNULL`, Date.now(), process);
+          sql.run("UPDATE sessions SET process = NULL WHERE process = ?", process);
+        }, false);
       }
       if (sql.get(ENDED, Date.now()) !== undefined) {
         await database.changeJobs(() => sql.run(`DELETE FROM sessions WHERE number IN (${ENDED})`, Date.now()), false);
       }
-      const select = `SELECT user, client, lease, will AS event FROM sessions WHERE will_due <= ? LIMIT ${SWEEP_SIZE}`;
-      return sql.all<DueWill>(select, Date.now());
+      // Only the server that had the connection can check its token again.
+      const select = `SELECT user, client, lease, will AS event FROM sessions INDEXED BY due_wills
+        WHERE will_due <= ? AND ifnull(process = ?, true) LIMIT ${SWEEP_SIZE}`;
+      return sql.all<DueWill>(select, Date.now(), this.#lock?.key ?? "");
     });
     return wills ?? [];
   }
 
   async deleteWill({ user, client, lease }: DueWill): Promise<void> {
-    const update = `UPDATE sessions SET will = NULL, will_delay = NULL, will_due = NULL WHERE ${BY_NAME} AND lease = ?`;
+    const update = `UPDATE sessions SET process = NULL, will = NULL, will_delay = NULL, will_due = NULL
+      WHERE ${BY_NAME} AND lease = ?`;
     await changeDatabase(this.#host, (sql) => sql.run(update, user, client, lease), true);
   }
 
@@ -206,7 +213,8 @@ function readSession(sql: Sqlite, { number, state }: SessionRow): StoredSession 
 
 function saveSession(sql: Sqlite, change: SessionChange): boolean {
   const { user, client, lease, state, subscriptions, unsubscribed, release } = change;
-  const update = `UPDATE sessions SET state = ? WHERE ${BY_NAME} AND lease = ? AND process NOT NULL RETURNING number`;
+  const update =
+    `UPDATE sessions SET state = ? WHERE ${BY_NAME} AND lease = ? AND disconnected ISNULL RETURNING number`;
   const number = sql.getNumber(update, state, user, client, lease);
   if (number === undefined) return false;
   const remove = "DELETE FROM subscriptions WHERE session = ? AND filter = ?";

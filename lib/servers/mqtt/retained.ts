@@ -12,6 +12,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
+import { getDeliveryQos } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
@@ -155,6 +156,8 @@ export class RetainedSender implements Sender {
       subscription.retained = undefined;
       subscription.feed.resumeRoute(subscription.route);
     }
+    // After a kill, the search must not run again.
+    if (this.#searching.size > 0) this.#client.session.storage?.save().catch(this.#client.fail);
     this.#searching.clear();
   }
 
@@ -190,18 +193,25 @@ export class RetainedSender implements Sender {
 
   /** Returns `false` if the event has to wait. */
   #trySend(event: RawEvent, routes: readonly Route[], isRecent: boolean): boolean {
-    const { id, topic } = event;
+    const { id, time, topic } = event;
     const { packets, session } = this.#client;
+    const isExact = ({ options }: SessionSubscription) => getDeliveryQos(event, options.qos) === 2;
     // The feed will deliver it after the older values, which it must not overtake.
     const queuedRoutes = isRecent ? session.feed?.findRoutesBehindOlder(event) : undefined;
     const subscriptions = session.findSubscriptions(routes).filter((key) => {
       const request = key.retained;
       if (request === undefined || request !== this.#searching.get(key)) return false;
+      const { lastExact } = request;
+      // An earlier connection has begun this search.
+      if (lastExact !== undefined && isExact(key) && (time < lastExact.time || id === lastExact.id)) return false;
       return !isAfter(request.earlyEvents.get(topic), request.mark) && !queuedRoutes?.includes(key.route);
     });
     packets.gatherWrites();
     const result = this.#outbox.offer(event, subscriptions, "retained", this);
     if (result !== "taken") return result === "declined";
+    for (const { retained } of session.storage ? subscriptions.filter(isExact) : []) {
+      if (retained !== undefined) retained.lastExact = { id, time };
+    }
     if (isRecent) {
       const [oldestTopic] = this.#sentEvents.set(topic, { id, receivers: new WeakSet(subscriptions) }).keys();
       if (this.#sentEvents.size > MAX_SENT_EVENTS) this.#sentEvents.delete(oldestTopic);

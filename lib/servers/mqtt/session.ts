@@ -43,6 +43,8 @@ export interface RetainedRequest {
   readonly mark: Mark;
   /** The last live event of each topic that has overtaken the search. Requests that wait together share the map. */
   readonly earlyEvents: Map<string, LiveEvent>;
+  /** The last event that a stored session has got with quality of service 2. Its bus returns them by date. */
+  lastExact?: Pick<RawEvent, "id" | "time"> | undefined;
 }
 
 /** The flags of a message, and where the bus has its event. */

@@ -74,9 +74,9 @@ export class SessionSaver {
     return batch.saved;
   }
 
-  /** Whether the end of a connection has yet to be saved. Its session must not be opened before. */
-  get hasUnsaved(): boolean {
-    return this.#unsaved.length > 0;
+  /** The sessions whose connections have ended, if that has yet to be saved. */
+  get unsaved(): readonly SessionName[] {
+    return this.#unsaved;
   }
 
   /** Saves all changes, without a sync. */

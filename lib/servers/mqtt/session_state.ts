@@ -11,7 +11,7 @@ import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
 import type { ClientHost } from "./connected_client.ts";
 import { Feed } from "./feed.ts";
 import type { Mark, Route } from "./route.ts";
-import type { Delivery, MqttSession, SessionSubscription, SubscriptionOptions } from "./session.ts";
+import type { Delivery, MqttSession, RetainedRequest, SessionSubscription, SubscriptionOptions } from "./session.ts";
 import type { ProducerState, SessionProducer } from "./session_producer.ts";
 import { formatShareName } from "./shared_feeds.ts";
 import { createFeedOptions } from "./subscriber.ts";
@@ -33,7 +33,7 @@ export interface SessionState {
   readonly positions: readonly Position[];
   readonly routes: readonly RouteState[];
   /** The filters whose retained messages the client still awaits. */
-  readonly retained: readonly string[];
+  readonly retained: readonly [filter: string, lastExact?: RetainedRequest["lastExact"] | null][];
   readonly inFlight: readonly [id: number, delivery: Omit<Delivery, "onMissed" | "cached"> | "released"][];
   /** The identifiers of the messages with quality of service 2 that the bus has, and the client has yet to release. */
   readonly received: readonly number[];
@@ -50,7 +50,7 @@ export function formatState(session: MqttSession, producer: SessionProducer): st
   const { feed, subscriptions, inFlight, awaitingPubrel, lastPacketId, hasUsedNoLocal } = session;
   const state: SessionState = {
     ...feed === undefined ? { positions: [], routes: [] } : describeFeed(feed, subscriptions),
-    retained: [...subscriptions.values().filter(({ retained }) => retained).map(({ route }) => route.text)],
+    retained: [...subscriptions].flatMap(([filter, { retained }]) => retained ? [[filter, retained.lastExact]] : []),
     inFlight: [...inFlight],
     received: [...awaitingPubrel.keys().filter((id) => !producer.isUnsettled(id))],
     producer: producer.toState(),
@@ -119,7 +119,7 @@ export async function restoreSession(
   const routeStates = new Map(
     state.routes.filter(({ end }) => end === undefined).map((route) => [route.filter, route]),
   );
-  const wantsRetained = new Set(state.retained);
+  const retained = new Map(state.retained.map(([filter, lastExact]) => [filter, lastExact ?? undefined]));
   const earlyEvents = new Map();
   for (const { filter, options: text } of subscriptions) {
     if (isTurnOver()) await waitForTurn();
@@ -137,7 +137,8 @@ export async function restoreSession(
     if (isShared) continue;
     route.start = marks.at(start);
     await router.add(route);
-    if (wantsRetained.has(filter)) subscription.retained = { epochMs: Date.now(), mark: router.mark, earlyEvents };
+    if (!retained.has(filter)) continue;
+    subscription.retained = { epochMs: Date.now(), mark: router.mark, earlyEvents, lastExact: retained.get(filter) };
   }
   if (marks.length > 0 && feed.routes.size > 0) {
     for (const { filter, filterCount, start, end, isKept } of state.routes) {

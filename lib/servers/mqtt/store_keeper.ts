@@ -52,7 +52,9 @@ export class StoreKeeper implements SessionKeeper {
     const ids = { user, client, lease: crypto.randomUUID() };
     const maxSessions = limits?.maxSessions ?? MAX_SESSIONS;
     const request = { ...ids, isClean, lifetimeMs, will: will && toStoredWill(will, user), maxSessions };
-    if (this.#saver.hasUnsaved && !isClean) await this.#saver.saveAll();
+    if (this.#saver.unsaved.some((other) => other.user === user && other.client === client)) {
+      await this.#saver.saveAll();
+    }
     const lastWill = await this.#store.findDueWill(request);
     if (lastWill !== undefined && !await this.#publishWill(lastWill)) {
       throw new MqttError(
@@ -80,7 +82,7 @@ export class StoreKeeper implements SessionKeeper {
       });
     }
     if (isPresent || lifetimeMs > 0 || will !== undefined) this.#leases.set(session, lease);
-    if (lifetimeMs > 0) session.storage = this.#saver.createStorage(lease);
+    if (isPresent || lifetimeMs > 0) session.storage = this.#saver.createStorage(lease);
     return { session, isPresent };
   }
 
@@ -118,7 +120,7 @@ export class StoreKeeper implements SessionKeeper {
     const now = Date.now();
     const wills = await this.#store.sweep();
     await Promise.all(wills.map((will) => this.#settleWill(will)));
-    if (wills.length > 0 || this.#saver.hasUnsaved) return;
+    if (wills.length > 0 || this.#saver.unsaved.length > 0) return;
     for (const [name, { dueAt }] of this.#logins) if (dueAt < now - LOGIN_GRACE_MS) this.#logins.delete(name);
   }
 

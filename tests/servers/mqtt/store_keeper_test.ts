@@ -112,6 +112,38 @@ test("the exchanges with QoS 2 go on after a restart, in both directions", async
   assert.deepEqual(await scene.listTexts("a"), ["received", "open", "new"]);
 });
 
+test("a search for retained messages that a reconnection interrupts repeats none with QoS 2", async (scene) => {
+  const fields = { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 2 } };
+  for (const text of "123") {
+    await scene.bus.publish(`r.${text}`, text, { headers: { retain: "true", "mqtt-qos": "2" } });
+  }
+  const first = await scene.connect(fields);
+  await first.subscribe("r/#");
+  await first.texts(2);
+  await first.disconnect();
+  assert.deepEqual(await (await scene.connect()).texts(3), ["1", "2", "3"]);
+});
+
+test("a server that takes a session over does not repeat its finished search for retained messages", async (scene) => {
+  await scene.bus.publish("a", "retained", { headers: { retain: "true", "mqtt-qos": "0" } });
+  const first = await scene.connect();
+  await first.subscribe("a");
+  await first.texts(1);
+  await first.ping();
+  await scene.addServer();
+  const second = await scene.connect();
+  await second.publish("a", "live");
+  assert.deepEqual(await second.texts(1), ["live"]);
+});
+
+test("a session that resumes for the last time knows the message whose PUBREC its client has missed", async (scene) => {
+  await (await scene.connect()).publish("a", "once", { qos: 2, messageId: 7 });
+  await scene.addServer();
+  const last = await scene.connect({ ...DURABLE, properties: {} });
+  await last.publish("a", "once", { qos: 2, messageId: 7, dup: true });
+  assert.deepEqual(await scene.listTexts("a"), ["once"]);
+});
+
 test("a route keeps its start and its end through a restart", async (scene) => {
   const fields = { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } };
   const first = await scene.connect(fields);
@@ -205,6 +237,17 @@ test("a server saves the end of a connection, and publishes its will, after a fa
     await assert.rejects(scene.connect());
   }
   await until("the will", async () => (await scene.listTexts("status")).length === 1);
+});
+
+test("a server leaves a delayed will to the one that can check its token", async (scene) => {
+  await scene.restart({ tokens: await Tokens.parse("s3cret ann pub=status") });
+  const fields = { ...DURABLE, will: DELAYED_WILL, username: "u", password: Buffer.from("s3cret") };
+  await (await scene.connect(fields)).disconnect({ reasonCode: 4 });
+  await until("the release", async () => (await scene.bus.sessions?.list())?.[0].disconnected !== undefined);
+  await scene.server.changeTokens(await Tokens.parse("other bob pub=status"));
+  using _ = secondsLater(61);
+  await scene.addServer();
+  assert.deepEqual(await scene.listTexts("status"), []);
 });
 
 test("a will keeps its delay and its author through a restart", async (scene) => {
