@@ -1,6 +1,6 @@
 /**
  * Saves the sessions of connected clients. A change that a packet confirms is synced before that packet is written. The
- * progress of messages with quality of service 1 is saved once a second, without a sync: after a kill, the client only
+ * progress of messages with quality of service 1 is saved periodically, without a sync: after a kill, the client only
  * gets some of them again.
  *
  * @module
@@ -13,6 +13,12 @@ import type { SessionProducer } from "./session_producer.ts";
 import { formatState, toStoredSubscription } from "./session_state.ts";
 import type { SessionOwner } from "./sessions.ts";
 import type { SharedFeeds } from "./shared_feeds.ts";
+
+/**
+ * Minimum number, and share, of the changed sessions in a periodic save. To save a thousand busy ones each second would
+ * take a sixth of the server's time.
+ */
+const [MIN_PERIODIC_COUNT, PERIODIC_SHARE] = [100, 0.1];
 
 /** The hold of a connection on the stored copy of its session. */
 export interface SessionLease extends SessionName {
@@ -32,8 +38,8 @@ export interface SessionLease extends SessionName {
 interface Batch {
   /** The sessions that wait for the disk. */
   readonly urgent: Set<SessionLease>;
-  /** Whether it has all changes. */
-  isComplete: boolean;
+  /** Whether it is a periodic save. */
+  isPeriodic: boolean;
   readonly saved: Promise<void>;
 }
 
@@ -79,26 +85,28 @@ export class SessionSaver {
     return this.#unsaved;
   }
 
-  /** Saves all changes, without a sync. */
-  saveAll(): Promise<void> {
+  /** Saves the shared subscriptions, and the sessions that have waited longest, without a sync. */
+  saveProgress(): Promise<void> {
     const batch = this.#findBatch();
-    batch.isComplete = true;
+    batch.isPeriodic = true;
     return batch.saved;
   }
 
   #findBatch(): Batch {
     if (this.#next !== undefined) return this.#next;
     const saved = runForAll(() => this.#running.then(() => this.#commit(batch)));
-    const batch: Batch = { urgent: new Set(), isComplete: false, saved };
+    const batch: Batch = { urgent: new Set(), isPeriodic: false, saved };
     this.#running = saved.catch(() => {});
     return this.#next = batch;
   }
 
-  async #commit({ urgent, isComplete }: Batch): Promise<void> {
+  async #commit({ urgent, isPeriodic }: Batch): Promise<void> {
     this.#next = undefined;
+    const hasShares = isPeriodic || urgent.values().some((lease) => this.#hasShares(lease));
+    const count = isPeriodic ? Math.max(MIN_PERIODIC_COUNT, PERIODIC_SHARE * this.#changed.size) : 0;
     // The position of a shared subscription passes the messages of all its clients, so it must not be saved without them.
-    const hasShares = isComplete || urgent.values().some(({ session }) => this.#hasShares(session));
-    const leases = [...hasShares ? urgent.union(this.#changed) : urgent];
+    const isDue = (lease: SessionLease, index: number) => index < count || (hasShares && this.#hasShares(lease));
+    const leases = [...new Set([...urgent, ...hasShares ? this.#changed.values().filter(isDue) : []])];
     for (const lease of leases) this.#changed.delete(lease);
     const changes = [...leases.map(takeChange), ...this.#unsaved.splice(0)];
     const named = changes.flatMap(({ subscriptions }) => subscriptions.flatMap(({ share }) => share ?? []));
@@ -123,7 +131,7 @@ export class SessionSaver {
     }
   }
 
-  #hasShares({ subscriptions }: MqttSession): boolean {
+  #hasShares({ session: { subscriptions } }: SessionLease): boolean {
     return this.#sharedFeeds.hasFeeds &&
       subscriptions.values().some(({ route }) => route.filters.shareName !== undefined);
   }

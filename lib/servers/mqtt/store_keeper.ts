@@ -44,7 +44,7 @@ export class StoreKeeper implements SessionKeeper {
     this.#store = store;
     this.#host = host;
     this.#saver = new SessionSaver(store, host.sharedFeeds);
-    host.sharedFeeds.readPosition = (name) => this.#saver.saveAll().then(() => store.readShare(name));
+    host.sharedFeeds.readPosition = (name) => this.#saver.saveProgress().then(() => store.readShare(name));
   }
 
   async open(name: string, { owner, isClean, lifetimeMs, will, user: limits }: OpenRequest): Promise<OpenedSession> {
@@ -53,7 +53,7 @@ export class StoreKeeper implements SessionKeeper {
     const maxSessions = limits?.maxSessions ?? MAX_SESSIONS;
     const request = { ...ids, isClean, lifetimeMs, will: will && toStoredWill(will, user), maxSessions };
     if (this.#saver.unsaved.some((other) => other.user === user && other.client === client)) {
-      await this.#saver.saveAll();
+      await this.#saver.saveProgress();
     }
     const lastWill = await this.#store.findDueWill(request);
     if (lastWill !== undefined && !await this.#publishWill(lastWill)) {
@@ -116,7 +116,7 @@ export class StoreKeeper implements SessionKeeper {
   }
 
   async #saveAndSweep(): Promise<void> {
-    await this.#saver.saveAll().catch(this.#warn);
+    await this.#saver.saveProgress().catch(this.#warn);
     const now = Date.now();
     const wills = await this.#store.sweep();
     await Promise.all(wills.map((will) => this.#settleWill(will)));
@@ -126,7 +126,7 @@ export class StoreKeeper implements SessionKeeper {
 
   async close(): Promise<void> {
     await this.#ticking;
-    await this.#saver.saveAll().catch(this.#warn);
+    await this.#saver.saveProgress().catch(this.#warn);
     this.#store[Symbol.dispose]();
   }
 
