@@ -67,7 +67,8 @@ export async function runBatchHandler(
 ): Promise<JobAnswer> {
   // A job that is cancelled or lost does not stop the others.
   const deadline = Deadline.start(new AbortController().signal, options, closing);
-  const jobs = raws.map((raw) => new TypedJob(raw, deadline && AbortSignal.any([raw.signal, deadline.signal])));
+  const signals = deadline && followDeadline(raws, deadline.signal);
+  const jobs = raws.map((raw, index) => new TypedJob(raw, signals?.[index]));
   const handled = callHandler(handler, jobs);
   const outcome = await (deadline === undefined ? handled : deadline.race(handled));
   if (outcome instanceof BusError) await waitForStop(handled);
@@ -80,6 +81,17 @@ export async function runBatchHandler(
   const failure = `a batch of ${raws.length} jobs failed, so they run alone: ${errorMessage(error)}`;
   warn({ message: toPrintable(`ollie: ${raws[0].group}: ${failure}`) });
   return { type: "retry" };
+}
+
+/** Returns a signal for each job, which the deadline of their batch aborts, too. Old browsers lack `AbortSignal.any`. */
+function followDeadline(raws: readonly RawJob[], deadline: AbortSignal): AbortSignal[] {
+  const controllers = raws.map(({ signal }) => {
+    const controller = new AbortController();
+    signal.addEventListener("abort", () => controller.abort(signal.reason));
+    return controller;
+  });
+  deadline.addEventListener("abort", () => controllers.forEach((controller) => controller.abort(deadline.reason)));
+  return controllers.map(({ signal }) => signal);
 }
 
 async function callHandler<Input>(handler: (input: Input) => unknown, input: Input): Promise<Outcome> {
