@@ -19,9 +19,9 @@ export interface SessionStatus extends SessionName {
   /** The topic filters, as the client has written them. */
   readonly filters: readonly string[];
   /** When the client has disconnected; missing while it is connected. */
-  readonly disconnected?: string;
+  readonly disconnected?: string | undefined;
   /** When the session ends; missing while its client is connected, and if it has no time limit. */
-  readonly expires?: string;
+  readonly expires?: string | undefined;
 }
 
 /** The sessions of a bus. All servers of the bus share them. */
