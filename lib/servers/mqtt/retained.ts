@@ -26,7 +26,10 @@ const CLOCK_TOLERANCE_MS = 2000;
 /** Maximum number of subscriptions in a search. To begin a search takes as long as to send dozens of messages. */
 const MAX_SEARCHED_SUBSCRIPTIONS = 512;
 
-/** The same on a stream. Each subscription has up to two filters, and beyond 16, NATS reads all topics. */
+/**
+ * Maximum number of subscriptions in a search on a stream of NATS or Redis. Each has up to two filters, and beyond 16
+ * filters, NATS reads all topics.
+ */
 const MAX_SEARCHED_ON_STREAM = 8;
 
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
