@@ -5,6 +5,8 @@
  * @module
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
+import { warn } from "../../../platform/runtime/errors.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { isResponsive } from "../cluster.ts";
 import { type ApiError, type ConsumerConfig, type ConsumerInfo, JetStreamApiError } from "../library.ts";
 import { CHEAP, REPEAT_INTERVAL_MS } from "../repeat_request.ts";
@@ -13,6 +15,20 @@ import type { Stream } from "./stream.ts";
 /** Maximum time for an answer, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
 
+/** JetStream's error code for a stream that has as many consumers as it, its account or the server allows. */
+const TOO_MANY_CONSUMERS = 10_026;
+
+/** Minimum time between two warnings that a stream has no consumer left, in milliseconds. */
+const WARNING_INTERVAL_MS = 60_000;
+
+/** When each stream's last such warning was logged. */
+const warningTimes = new WeakMap<Stream, number>();
+
+/** The error for a stream that has no consumer left. Readers retry, since other readers end. */
+export class ConsumerLimitError extends Error {
+  override message = "it has reached its limit of consumers";
+}
+
 /**
  * Creates a consumer on one node, for one reader.
  *
@@ -20,6 +36,7 @@ const REQUEST_TIMEOUT_MS = 5000;
  * may also need seconds to count the events, so silence alone is no reason for another attempt.
  *
  * @param configure returns the options of the consumer with a name. A further call means that the last name is given up
+ * @throws {ConsumerLimitError} If the stream has no consumer left.
  * @throws {Error} If a request fails.
  */
 export async function addReader(
@@ -34,12 +51,29 @@ export async function addReader(
       const info = await Promise.race([adding, ...losses]);
       if (info !== undefined) return info;
     } catch (error) {
+      if (error instanceof JetStreamApiError && error.code === TOO_MANY_CONSUMERS) {
+        stream.consumerSlots.revokeIdle();
+        warnOfLimit(stream);
+        throw new ConsumerLimitError();
+      }
       // The consumer may exist after a timeout. A cluster even keeps one on a dead node until that returns.
       if (stream.connection.isConnected) stream.removeConsumer(name);
       throw error;
     }
     stream.removeConsumer(name);
   }
+}
+
+/** Logs why a reader waits. If work groups take all consumers, only an operator can end that wait. */
+function warnOfLimit(stream: Stream): void {
+  const now = realTime.now();
+  if (now - (warningTimes.get(stream) ?? -Infinity) < WARNING_INTERVAL_MS) return;
+  warningTimes.set(stream, now);
+  warn({
+    message: `the stream ${JSON.stringify(stream.name)} at ${stream.connection.address} has no consumer left, ` +
+      "so a reader waits; if that lasts, raise max_consumers of the stream or the account, or the server's " +
+      "default_max_consumers",
+  });
 }
 
 /** Waits until the request for a consumer is answered, was dropped, or may have gone to a dead node. */

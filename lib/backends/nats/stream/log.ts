@@ -33,7 +33,7 @@ import type { NatsRetainedEvents } from "../retained_events.ts";
 import { createRemovedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
 import type { Purges } from "./purges.ts";
-import { StreamReplay } from "./replay.ts";
+import { type Batch, StreamReplay } from "./replay.ts";
 import { fetchOffset, findResumption } from "./rollback.ts";
 import type { StreamSource } from "./sources.ts";
 import type { Stream, StreamState } from "./stream.ts";
@@ -127,29 +127,52 @@ export class NatsLog implements Log<Offset> {
    * @param wasQuiet whether the tail has watched the range, and seen no event for the subscription
    */
   async *#scanRange(after: Offset, end: Offset, wasQuiet: boolean): AsyncGenerator<Page<Offset>, Offset | undefined> {
-    const { from, signal, reservePage } = this.#query;
+    const { isLive, signal, reservePage } = this.#query;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
-    const since = typeof from === "object" && "since" in from ? from.since : "";
-    const isInRange = (event: RawEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
     const subjects = this.#options.listSubjects();
-    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal, reservePage });
-    // If no event has come since, any removed ones had other topics.
-    const ignoresGaps = wasQuiet && await replay.countPending() === 0;
-    for await (const batch of replay.readBatches(last)) {
-      if (replay.wasInterrupted) return after;
-      const arrivals = batch.arrivals.filter((arrival) => arrival instanceof Error ? !ignoresGaps : isInRange(arrival));
-      const purges = ignoresGaps ? undefined : batch.purges;
-      const scannedSequence = batch.isLast ? last : batch.last;
-      let page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence, purges });
-      if (this.#mayBeginLater) page = this.#skipInitialGaps(page);
-      yield emptyOnRelease(page, arrivals, batch.arrivals, batch.messages);
+    // The ranges of live subscriptions all end near the head, so one read can serve them.
+    while (isLive && !wasQuiet && after.passed < last) {
+      const batch = await this.#options.sharedReads?.read(this.#query, after.passed, last);
+      if (batch === undefined) break;
+      if (batch.wasInterrupted) return after;
+      const page = this.#toStoredPage(after, subjects, batch);
+      yield emptyOnRelease(page, batch.arrivals);
       after = page.reached;
+    }
+    if (after.passed < last) {
+      const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal, reservePage });
+      // If no event has come since, any removed ones had other topics.
+      const ignoresGaps = wasQuiet && await replay.countPending() === 0;
+      for await (const batch of replay.readBatches(last)) {
+        if (replay.wasInterrupted) return after;
+        const page = this.#toStoredPage(after, subjects, { ...batch, ...batch.isLast && { last } }, ignoresGaps);
+        yield emptyOnRelease(page, batch.arrivals, batch.messages);
+        after = page.reached;
+        // A slow subscriber may have lost its consumer meanwhile. The next batch would be read in vain.
+        if (replay.wasInterrupted) return after;
+      }
     }
     // Prefer the time of the newer event, which the stream keeps for longer.
     const isEndNewer = after.passed === end.passed && end.sequence > after.sequence && end.storedAt !== undefined;
     if (isEndNewer) yield { entries: [], reached: { ...end, purges: after.purges } };
+  }
+
+  /** Converts the batch after an offset to a page, without the events that are dated before the subscription's start. */
+  #toStoredPage(
+    after: Offset,
+    subjects: readonly string[],
+    batch: Pick<Batch, "arrivals" | "last" | "purges">,
+    ignoresGaps = false,
+  ): Page<Offset> {
+    const { from } = this.#query;
+    const since = typeof from === "object" && "since" in from ? from.since : "";
+    const isInRange = (event: RawEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
+    const arrivals = batch.arrivals.filter((arrival) => arrival instanceof Error ? !ignoresGaps : isInRange(arrival));
+    const purges = ignoresGaps ? undefined : batch.purges;
+    const page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence: batch.last, purges });
+    return this.#mayBeginLater ? this.#skipInitialGaps(page) : page;
   }
 
   /** Drops the gaps before the first event, unless they include an event from after the subscription began. */
@@ -287,7 +310,8 @@ export class NatsLog implements Log<Offset> {
   }
 
   #readState(delivered?: Offset): Promise<StreamState> {
-    return this.#stream.requestWithRetry(() => this.#stream.fetchState(delivered), () => !this.#query.signal.aborted);
+    const source = this.#options.sharedReads ?? this.#stream;
+    return this.#stream.requestWithRetry(() => source.fetchState(delivered), () => !this.#query.signal.aborted);
   }
 }
 

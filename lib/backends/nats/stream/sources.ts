@@ -9,6 +9,7 @@ import type { LogQuery } from "../../../core/bus/subscription/log.ts";
 import { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { Offset } from "../event_id.ts";
 import { StreamInterest } from "./interest.ts";
+import { SharedReads } from "./shared_reads.ts";
 import type { Stream } from "./stream.ts";
 import { followStream } from "./tail.ts";
 
@@ -18,6 +19,8 @@ export interface StreamSource {
   readonly tails: Tails<Offset>;
   /** Returns the subjects of the stored events to read. */
   listSubjects(): readonly string[];
+  /** The reads to share with other subscriptions; `undefined` for a selection, whose filters change. */
+  readonly sharedReads?: SharedReads;
 }
 
 /** The source of a selection, with its changing filters. */
@@ -27,23 +30,25 @@ export type SelectionSource = StreamSource & Pick<Selection, "add" | "delete">;
 export class StreamSources {
   readonly #stream: Stream;
   readonly #interest: StreamInterest;
+  readonly #sharedReads: SharedReads;
   readonly #fixedFilterTails: Tails<Offset>;
   readonly #selectionTails: Tails<Offset>;
 
   constructor(stream: Stream) {
     this.#stream = stream;
     this.#interest = new StreamInterest(stream);
+    this.#sharedReads = new SharedReads(stream);
     this.#fixedFilterTails = new Tails((...args) => followStream(stream, ...args), { filtersAtServer: true });
     this.#selectionTails = new Tails((listener, signal) => followStream(stream, listener, signal, this.#interest));
   }
 
   /** Returns the source of a subscription; a promise if the tail has yet to read its events. */
   open({ filters, from, isLive, signal }: LogQuery): StreamSource | Promise<StreamSource> {
-    const listSubjects = () => this.#stream.toFilterSubjects(filters);
-    if (!isLive || !this.#interest.isFollowed) return { tails: this.#fixedFilterTails, listSubjects };
+    const stored = { listSubjects: () => this.#stream.toFilterSubjects(filters), sharedReads: this.#sharedReads };
+    if (!isLive || !this.#interest.isFollowed) return { tails: this.#fixedFilterTails, ...stored };
     const { tails, add } = this.select(signal);
     const adding = filters.flatMap((filter) => add(filter) ?? []);
-    const source = { tails, listSubjects };
+    const source = { tails, ...stored };
     if (from === "now") return adding.length === 0 ? source : Promise.all(adding).then(() => source);
     // After an outage, the tail may repeat stored events that this subscription would have read by then.
     return Promise.all(adding).then(() => this.#interest.recovery?.promise).then(() => source);
