@@ -47,10 +47,6 @@ export const MISSING_FEATURES = {
     name: "isolating a job that kills its worker",
     reason: "JetStream redelivers the jobs of a lost worker together, so all of them may end as dead",
   },
-  newFilters: {
-    name: "changing filters without missing events",
-    reason: "a new filter applies only from when its worker joins; start that worker first",
-  },
   droppedFilters: {
     name: "keeping a filter that has no worker",
     reason: "the filter's jobs hold up all other jobs; remove it with ollie jobs remove-filter",
