@@ -1,15 +1,24 @@
-/** The time in which thousands of clients return to a restarted hub, against the time in which they first connected. */
+/**
+ * The time in which thousands of clients return to a restarted hub, against the time in which they first connected. A
+ * hub on NATS is compared with one on SQLite.
+ */
 import { fileURLToPath } from "node:url";
 import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
-import { DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
+import { openRawBus } from "../../lib/backends/mod.ts";
+import "../../lib/backends/nats/mod.ts";
+import { BATCH_SIZE } from "./backend.ts";
+import { DENO_RUN, formatThousands, median, type Row, runInterleaved } from "./measure.ts";
+import { NatsServer } from "./nats_server.ts";
 import { OldEvents } from "./old_events.ts";
+import { NATS_SERVER, requirePrograms } from "./peers.ts";
+import type { NumberRange } from "./returning_clients.ts";
 import { LOAD_CORE, pinToCore, type Server, startOllie } from "./server.ts";
 
 const CLIENT_COUNT = 10_000;
 
 const ROUNDS = 3;
 
-/** The busy hub: its clients, the events that its directory has at the start, and the new ones a second. */
+/** The busy hub: its clients, the events that its bus has at the start, and the new ones a second. */
 const BUSY_HUB = { clients: 5000, old: 100_000, rate: 500 };
 
 /** Time between two batches of events at the busy hub, in milliseconds. */
@@ -24,8 +33,14 @@ interface Times {
   readonly returnMs: number;
 }
 
-/** Restarts a hub with `--reuse-port`, one without, and a busy one. */
+/** The publisher of a busy hub's events. */
+interface Publisher {
+  publish(topic: string, payload: string): Promise<unknown>;
+}
+
+/** Restarts a hub with `--reuse-port`, one without, and busy ones. */
 export async function benchRestart(scratch: string): Promise<Row[]> {
+  requirePrograms(NATS_SERVER);
   const { clients, rate } = BUSY_HUB;
   return [
     await measureRounds(`${formatThousands(CLIENT_COUNT)} clients reconnect`, `${scratch}/plain`, measureReconnect),
@@ -37,9 +52,31 @@ export async function benchRestart(scratch: string): Promise<Row[]> {
     await measureRounds(
       `${formatThousands(clients)} clients resume, at ${rate} events a second`,
       `${scratch}/busy`,
-      measureResume,
+      async (bus) => {
+        await new OldEvents(bus).growTo(BUSY_HUB.old);
+        return await measureResume(bus, new DirectoryPublisher(bus));
+      },
     ),
+    await compareNatsWithSqlite(scratch),
   ];
+}
+
+/** Restarts a busy hub on a NATS server with default limits, and one on SQLite. */
+export async function compareNatsWithSqlite(scratch: string): Promise<Row> {
+  const measure = async (address: string) => {
+    await using bus = await openRawBus(address);
+    for (let count = 0; count < BUSY_HUB.old; count += BATCH_SIZE) {
+      await Promise.all(Array.from({ length: BATCH_SIZE }, () => bus.publish("old.0", "")));
+    }
+    return (await measureResume(address, bus)).returnMs;
+  };
+  const measureNats = async (round: number) => {
+    await using server = await NatsServer.start(`${scratch}/nats-${round}`);
+    return await measure(`nats://${server.address}/busy`);
+  };
+  const measureSqlite = (round: number) => measure(`sqlite:${scratch}/busy-${round}.db`);
+  const [value, sqliteMs] = await runInterleaved(ROUNDS, measureNats, measureSqlite);
+  return { label: "the same on NATS", unit: "ms", value, baseline: ["on SQLite", sqliteMs] };
 }
 
 /** Measures first connections and restarts in turn, each round on a new bus. */
@@ -72,27 +109,33 @@ async function measureReconnect(bus: string, ...options: readonly string[]): Pro
   return { connectMs, returnMs: Number(await clients.readLine()) - startedAt };
 }
 
-/** Restarts a hub while events for its clients arrive. Each client then resumes at its position. */
-async function measureResume(bus: string): Promise<Times> {
-  await new OldEvents(bus).growTo(BUSY_HUB.old);
+/** Restarts a hub while events for its clients arrive. Each client then resumes, and must miss none. */
+async function measureResume(bus: string, publisher: Publisher): Promise<Times> {
   await using stack = new AsyncDisposableStack();
-  const publisher = new DirectoryPublisher(bus);
   const first = await startHub(0, bus);
-  let published = 0;
+  const publishes: Promise<unknown>[] = [];
   const publishTimer = setInterval(() => {
     for (let i = 0; i < BUSY_HUB.rate * PUBLISH_INTERVAL_MS / 1000; i++) {
-      publisher.publish(`user:${published++ % BUSY_HUB.clients}`, "news");
+      const number = publishes.length;
+      publishes.push(publisher.publish(`user:${number % BUSY_HUB.clients}`, JSON.stringify({ number })));
     }
   }, PUBLISH_INTERVAL_MS);
   stack.defer(() => clearInterval(publishTimer));
   await using clients = new Clients(first.port, BUSY_HUB.clients, MARKER_TOPIC);
   const connectMs = Number(await clients.readLine());
+  const firstAwaited = publishes.length;
   const startedAt = Date.now();
   await first[Symbol.asyncDispose]();
   stack.use(await startHub(first.port, bus));
   // A client receives this event after those that it has missed.
   await publisher.publish(MARKER_TOPIC, "");
-  return { connectMs, returnMs: Number(await clients.readLine()) - startedAt };
+  const returnMs = Number(await clients.readLine()) - startedAt;
+  clearInterval(publishTimer);
+  await Promise.all(publishes);
+  const range: NumberRange = { first: firstAwaited, end: publishes.length };
+  await publisher.publish(MARKER_TOPIC, JSON.stringify({ range }));
+  await clients.readLine();
+  return { connectMs, returnMs };
 }
 
 /** The clients, in a process of their own. */

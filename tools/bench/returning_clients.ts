@@ -1,7 +1,8 @@
 /**
  * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts PORT COUNT [TOPIC]`.
  * It prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
- * With a TOPIC, a client has returned only when it has also received an event of that topic.
+ * With a TOPIC, a client has returned only when it has also received an event of that topic. A second such event has
+ * a {@linkcode NumberRange}. The process prints a third line once each client has had its events of that range.
  *
  * They send what `HubClient` sends, and wait as long between attempts. But they write to bare sockets: thousands of
  * `HubClient`s in one process are as busy as the hub, so the benchmark would measure them.
@@ -26,10 +27,16 @@ const HANDSHAKE = Buffer.from(
     `Sec-WebSocket-Protocol: ${HUB_SUBPROTOCOL}\r\n\r\n`,
 );
 
+/** The numbers of some events, without `end`. Each has its number in its payload, and the users take turns. */
+export interface NumberRange {
+  readonly first: number;
+  readonly end: number;
+}
+
 /** The fields of an envelope that a client reads. */
 interface Envelope {
   readonly type: string;
-  readonly payload?: { readonly position?: string };
+  readonly payload?: { readonly position?: string; readonly number?: number; readonly range?: NumberRange };
   readonly position?: string;
 }
 
@@ -90,12 +97,17 @@ class Client {
   readonly #resubscribed = Promise.withResolvers<void>();
   readonly #marked = Promise.withResolvers<void>();
   readonly returned = Promise.all([this.#resubscribed.promise, markerTopic && this.#marked.promise]);
+  readonly checked = Promise.withResolvers<void>();
+  readonly #user: number;
   readonly #filters: readonly string[];
+  /** The numbers of the events that the client has received. */
+  readonly #numbers: number[] = [];
   #position: string | undefined;
   #subscriptions = 0;
   #failures = 0;
 
   constructor(user: number) {
+    this.#user = user;
     this.#filters = markerTopic === undefined ? [`user:${user}`] : [`user:${user}`, markerTopic];
   }
 
@@ -127,12 +139,24 @@ class Client {
     this.#failures = 0;
     this.#position = position ?? payload?.position ?? this.#position;
     if (type === "__subscribed") (this.#subscriptions++ === 0 ? this.subscribed : this.#resubscribed).resolve();
+    else if (payload?.number !== undefined) this.#numbers.push(payload.number);
+    else if (payload?.range !== undefined) this.#checkNumbers(payload.range);
     else if (type === markerTopic) this.#marked.resolve();
-    else if (type === "__gap" || type === "__error") {
-      console.error(`a client did not resume: ${JSON.stringify(envelope)}`);
-      Deno.exit(1);
-    }
+    else if (type === "__gap" || type === "__error") fail(`a client did not resume: ${JSON.stringify(envelope)}`);
   }
+
+  #checkNumbers({ first, end }: NumberRange): void {
+    const expected = [];
+    for (let number = this.#user; number < end; number += count) if (number >= first) expected.push(number);
+    const received = this.#numbers.filter((number) => number >= first);
+    if (`${received}` !== `${expected}`) fail(`a client received the events [${received}], not [${expected}]`);
+    this.checked.resolve();
+  }
+}
+
+function fail(message: string): never {
+  console.error(message);
+  Deno.exit(1);
 }
 
 const clients = Array.from({ length: count }, (_, user) => new Client(user));
@@ -145,4 +169,8 @@ const milliseconds = await measureMs(async () => {
 console.log(`${milliseconds}`);
 await Promise.all(clients.map(({ returned }) => returned));
 console.log(`${Date.now()}`);
+if (markerTopic !== undefined) {
+  await Promise.all(clients.map(({ checked }) => checked.promise));
+  console.log("complete");
+}
 Deno.exit();
