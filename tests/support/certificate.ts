@@ -6,19 +6,23 @@ export const UNKNOWN_ISSUER = "its certificate is self-signed, or its issuer is 
   "self-signed certificate, or else the issuer's, with --ca FILE (in a program, the option ca)";
 
 /**
- * Creates a self-signed certificate for `localhost`, 127.0.0.1 and 0.0.0.0.
+ * Creates a self-signed certificate.
  *
  * @param directory the directory for the files
  * @param name the beginning of their names
+ * @param hosts its `subjectAltName`
  * @returns the paths of the certificate and of its key
  */
-export async function certificate(directory: string, name: string): Promise<[cert: string, key: string]> {
+export async function certificate(
+  directory: string,
+  name: string,
+  hosts = "DNS:localhost,IP:127.0.0.1,IP:0.0.0.0",
+): Promise<[cert: string, key: string]> {
   const [cert, key] = ["cert", "key"].map((kind) => `${directory}/${name}-${kind}.pem`);
   const made = await new Deno.Command("openssl", {
     args: [
       ..."req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost".split(" "),
-      ..."-addext subjectAltName=DNS:localhost,IP:127.0.0.1,IP:0.0.0.0 -addext basicConstraints=critical,CA:FALSE"
-        .split(" "),
+      ...`-addext subjectAltName=${hosts} -addext basicConstraints=critical,CA:FALSE`.split(" "),
       "-keyout",
       key,
       "-out",

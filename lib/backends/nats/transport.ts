@@ -9,11 +9,12 @@
  */
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
+import { isIpAddress, stripBrackets } from "../../platform/network/address.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
-import { connectTcp } from "../../platform/network/tcp_client.ts";
+import { explainCertificateError } from "../../platform/network/certificates.ts";
 import { VERSION } from "../../platform/runtime/version.ts";
+import { type Handshake, shakeHands } from "./handshake.ts";
 import {
-  checkOptions,
   type ConnectionOptions,
   type Deferred,
   deferred,
@@ -21,7 +22,6 @@ import {
   NatsConnectionImpl,
   ProtocolHandler,
   type Server,
-  type ServerInfo,
   type Transport,
 } from "./library.ts";
 
@@ -29,10 +29,6 @@ import {
 const CHUNK_BYTES = 16 * 1024;
 /** Maximum time for sending the last frames when a connection is closed, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 500;
-/** The first line from a server. */
-const INFO_LINE_PATTERN = /^INFO\s+([^\r\n]+)\r\n/;
-/** Maximum length of the server's `INFO` line, in bytes. It lists all servers of a cluster. */
-const MAX_INFO_BYTES = 1024 * 1024;
 
 /** A connection to one server. */
 export class TcpTransport implements Transport {
@@ -52,9 +48,14 @@ export class TcpTransport implements Transport {
   #sending: Promise<void> | undefined;
   #isConnected = false;
   readonly #caCerts: string[];
+  readonly #seeds: readonly string[];
 
-  /** @param ca additional certificates to trust, in PEM format */
-  constructor(ca?: string) {
+  /**
+   * @param ca additional certificates to trust, in PEM format
+   * @param seeds the servers that the user has named, as `HOST:PORT`
+   */
+  constructor(ca?: string, seeds: readonly string[] = []) {
+    this.#seeds = seeds;
     this.#caCerts = ca === undefined ? [] : [ca];
   }
 
@@ -66,17 +67,12 @@ export class TcpTransport implements Transport {
     return this.#isEncrypted;
   }
 
-  async connect({ hostname, port }: Server, options: ConnectionOptions): Promise<void> {
+  async connect(server: Server, options: ConnectionOptions): Promise<void> {
     try {
-      const { stream, startTls } = await connectTcp(hostname, port, this.#discarded.signal);
+      const { stream, greeting, isEncrypted } = await this.#shakeHands(server, options);
       this.#connection = stream;
-      const info = await this.#readInfo();
-      // The client's own check. Its rule is to encrypt whenever the server supports it.
-      checkOptions(info, options);
-      if (info.tls_required || info.tls_available) {
-        this.#connection = await startTls(this.#caCerts);
-        this.#isEncrypted = true;
-      }
+      this.#handshakeChunks = [greeting];
+      this.#isEncrypted = isEncrypted;
       this.#isConnected = true;
     } catch (error) {
       this.discard();
@@ -121,18 +117,23 @@ export class TcpTransport implements Transport {
     this.#connection = undefined;
   }
 
-  async #readInfo(): Promise<ServerInfo> {
-    for (let length = 0; length < MAX_INFO_BYTES;) {
-      const chunk = await this.#readChunk();
-      if (chunk === undefined) throw new Error("the server has closed the connection");
-      this.#handshakeChunks.push(chunk);
-      length += chunk.length;
-      const received = new TextDecoder().decode(concatBytes(this.#handshakeChunks));
-      const [, json] = INFO_LINE_PATTERN.exec(received) ?? [];
-      if (json !== undefined) return JSON.parse(json);
-      if (received.length >= 4 && !received.startsWith("INFO")) break;
+  /**
+   * A cluster announces its nodes by IP addresses, which few certificates have. So as in other clients of NATS, such a
+   * node may have a certificate for a host that the user has named.
+   */
+  async #shakeHands({ hostname, port, listen }: Server, options: ConnectionOptions): Promise<Handshake> {
+    const attempt = (tlsName: string) =>
+      shakeHands({ hostname, port, tlsName, caCerts: this.#caCerts }, options, this.#discarded.signal);
+    const seeds = isIpAddress(hostname) && !this.#seeds.includes(listen) ? this.#seeds : [];
+    for (const host of new Set(seeds.map((seed) => seed.replace(/:\d+$/, "")))) {
+      if (isIpAddress(stripBrackets(host))) continue;
+      try {
+        return await attempt(host);
+      } catch (error) {
+        if (explainCertificateError(error) === undefined) throw error;
+      }
     }
-    throw new Error("it is not a NATS server");
+    return await attempt(hostname);
   }
 
   async #readChunk(): Promise<Uint8Array | undefined> {

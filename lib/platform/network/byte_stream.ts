@@ -46,9 +46,10 @@ export interface TcpConnection {
    * Begins TLS, and returns the stream that replaces {@linkcode stream}. No read may be pending.
    *
    * @param caCerts additional certificates to trust, in PEM format
-   * @throws {Error} If the server's certificate is not trusted, or is not for the host.
+   * @param name the host for which the certificate must be valid; an IPv6 address has no brackets
+   * @throws {Error} If the server's certificate is not trusted, or is not for that host.
    */
-  startTls(caCerts: string[]): Promise<ByteStream>;
+  startTls(caCerts: string[], name: string): Promise<ByteStream>;
 }
 
 /**

@@ -21,11 +21,11 @@ export async function connectOnNode(host: string, port: number, signal: AbortSig
   const socket = connect({ host, port, noDelay: true });
   return {
     stream: await open(socket, "connect"),
-    startTls(caCerts) {
+    startTls(caCerts, name) {
       // Node's option replaces the default certificates.
       const ca = caCerts.length === 0 ? undefined : [...getCACertificates(), ...caCerts];
       // Without `host`, Node checks the certificate against `localhost`. SNI does not allow an IP address.
-      return open(connectTls({ socket, host, servername: isIP(host) ? undefined : host, ca }), "secureConnect");
+      return open(connectTls({ socket, host: name, servername: isIP(name) ? undefined : name, ca }), "secureConnect");
     },
   };
 }

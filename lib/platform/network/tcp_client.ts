@@ -19,8 +19,8 @@ export async function connectTcp(host: string, port: number, signal: AbortSignal
   stream.setNoDelay();
   return {
     stream,
-    async startTls(caCerts) {
-      const encrypted = closeOnAbort(await Deno.startTls(stream, { hostname, caCerts }), signal);
+    async startTls(caCerts, name) {
+      const encrypted = closeOnAbort(await Deno.startTls(stream, { hostname: name, caCerts }), signal);
       await encrypted.handshake();
       return encrypted;
     },

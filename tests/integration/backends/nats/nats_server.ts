@@ -40,12 +40,15 @@ export class NatsServer extends ServerProcess {
   /** The URL of its monitoring endpoints. */
   readonly monitorUrl: string;
   readonly #arguments: readonly string[];
+  /** Whether it sends nothing before the handshake of TLS. */
+  readonly #isSilent: boolean;
 
   private constructor(port: number, monitorPort: number, { jetStream = false, config = "" }: NatsServerOptions) {
     super();
     const { path } = this.directory;
     Deno.writeTextFileSync(`${path}/config`, config);
     this.port = port;
+    this.#isSilent = config.includes("handshake_first");
     this.monitorUrl = `http://127.0.0.1:${monitorPort}`;
     this.#arguments = [
       ...["-c", `${path}/config`, "-a", "127.0.0.1", "-p", `${port}`, "-m", `${monitorPort}`, "-l", this.logFile],
@@ -167,7 +170,8 @@ export class NatsServer extends ServerProcess {
   }
 
   override async restart(): Promise<void> {
-    await this.launch(NatsServer.program, this.#arguments, () => answers(this.port));
+    const isReady = async () => this.#isSilent ? this.log.includes("Server is ready") : await answers(this.port);
+    await this.launch(NatsServer.program, this.#arguments, isReady);
   }
 }
 
