@@ -27,7 +27,7 @@ import { SHARED_INDEX_FILE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { type ListingOptions, refreshIndex } from "./index/listing.ts";
 import { createMemoryIndex, openSharedIndex } from "./index/open.ts";
-import { checkSubdirectory } from "./layout.ts";
+import { checkSubdirectory, ensureSubdirectory } from "./layout.ts";
 import { StagedEvents } from "./publish/staged_events.ts";
 import { DATABASE_FILE, SharedDatabase } from "./work/database.ts";
 
@@ -113,6 +113,14 @@ export class DirectoryOrigin implements MoveOrigin {
         tryOrUndefined(() => Deno.removeSync(oldPath));
       }
     }
+  }
+
+  unfence(): void {
+    const { path } = this.#bus;
+    if (lstatIfExists(`${path}/tmp`)?.isFile) Deno.removeSync(`${path}/tmp`);
+    Deno.removeSync(`${path}/${FENCE_FILE}`);
+    // A script that publishes does not create it.
+    ensureSubdirectory(path, "tmp");
   }
 
   get #databasePaths(): string[] {

@@ -40,7 +40,18 @@ export type {
   MsgRequest,
   PeerInfo,
   PurgeOpts,
-  StoredMsg,
   StreamConfig,
   StreamInfo,
 } from "npm:@nats-io/jetstream@3.4.0";
+
+/** A message that was fetched from a stream. */
+export interface StoredMsg {
+  readonly subject: string;
+  readonly seq: number;
+  /** When the server stored it, in RFC 3339. */
+  readonly timestamp: string;
+  readonly data: Uint8Array;
+  string(): string;
+  /** The headers, if a consumer has delivered the message. Read them with `parseStoredHeaders`. */
+  readonly lines?: readonly (readonly [name: string, value: string])[];
+}

@@ -11,10 +11,14 @@ import type { DelayedEvent } from "../../core/bus/delayed.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import { FairSingleFlight } from "../../platform/async/single_flight.ts";
 import type { StoredMsg } from "./library.ts";
+import { FETCHABLE_SHARE } from "./stream/remote.ts";
 import type { Stream } from "./stream/stream.ts";
 
 /** Number of ended schedules that the index may always hold. Beyond that, it holds as many as the stream has. */
 const MIN_STALE_ENTRIES = 1000;
+
+/** Number of parts of a stream that are read at the same time, where its subjects cannot be listed. */
+const PARALLEL_SEARCHES = 32;
 
 /** A stored schedule. A recurring one has no time, since the server does not store when it is due next. */
 export type Schedule =
@@ -76,7 +80,7 @@ export class ScheduleIndex {
 
   /** Reads the new schedules. With `all`, it also forgets all that have ended. */
   async #update(stream: Stream, scope: "new" | "all"): Promise<void> {
-    const { created, state: { last_seq: sequence, messages } } = await stream.fetchInfo();
+    const { created, state: { first_seq: first, last_seq: sequence, messages, bytes } } = await stream.fetchInfo();
     const newCount = this.#readUpTo?.created === created ? sequence - this.#readUpTo.sequence : Infinity;
     if (sequence - messages !== this.#removedCount) this.#confirmed = new WeakSet();
     this.#removedCount = sequence - messages;
@@ -88,7 +92,12 @@ export class ScheduleIndex {
       this.#schedules.clear();
     }
     if (scope === "all" || !canCatchUp || this.#schedules.size > 2 * messages + MIN_STALE_ENTRIES) {
-      await this.#compareSubjects(stream);
+      // The subjects come in one message, which must not close the link of a leaf node. They count among the bytes.
+      if (stream.isRemote && bytes > FETCHABLE_SHARE * stream.connection.maxPayload) {
+        await this.#readAll(stream, first, sequence);
+      } else {
+        await this.#compareSubjects(stream);
+      }
     }
     this.#readUpTo = { created, sequence };
   }
@@ -101,6 +110,25 @@ export class ScheduleIndex {
     const subjects = new Set(Object.keys(state.subjects ?? {}));
     for (const subject of this.#schedules.keys()) if (!subjects.delete(subject)) this.#schedules.delete(subject);
     await this.#add(stream, [...subjects].map((subject) => ({ last_by_subj: subject })));
+  }
+
+  /** Replaces the index by the schedules in a range of sequences. Most sequences may be unused, so it searches. */
+  async #readAll(stream: Stream, first: number, last: number): Promise<void> {
+    const ended = new Set(this.#schedules.keys());
+    const length = Math.ceil((last - first + 1) / PARALLEL_SEARCHES);
+    const search = async (start: number) => {
+      for (let seq = start; seq < start + length;) {
+        const query = { seq, next_by_subj: this.#subjectFilter };
+        const message = await stream.fetchMessage(query);
+        if (message === null) return;
+        const schedule = this.#parse(message);
+        if (schedule !== undefined) this.#schedules.set(message.subject, schedule);
+        ended.delete(message.subject);
+        seq = message.seq + 1;
+      }
+    };
+    await Promise.all(Array.from({ length: PARALLEL_SEARCHES }, (_, at) => search(first + at * length)));
+    for (const subject of ended) this.#schedules.delete(subject);
   }
 
   async #add(stream: Stream, queries: readonly MessageQuery[]): Promise<void> {

@@ -40,6 +40,7 @@ export async function openDatabaseOrigin(name: string, file: string): Promise<Mo
       }
       await awaitUnusedDatabase(name, path);
     },
+    unfence: () => Deno.removeSync(`${path}-run/${FENCE_FILE}`),
     [Symbol.dispose]: () => moveLock[Symbol.dispose](),
   };
 }

@@ -48,8 +48,8 @@ the clients of a hub resume where they were. Only a SQLite bus keeps the session
 Stop the hubs, workers and subscribers of FROM first, and start them with TO afterwards. Before it writes anything,
 ollie lists what TO cannot hold, and each unreadable file. If there are any, it stops, unless you give --force.
 
-From then on FROM refuses use, and names TO. TO refuses use until it is complete. If the move is interrupted, run the
-same command again.
+From then on FROM refuses use, and names TO. TO refuses use until it is complete. If the move is refused or fails, FROM
+stays in use. If it is interrupted, run the same command again.
 
 FROM keeps its data. To return to it, remove the files moved-to and tmp from a directory, or FILE-run/moved-to of a
 SQLite bus. It then lacks all that has happened on TO.`,

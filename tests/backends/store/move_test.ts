@@ -15,9 +15,15 @@ import { steppedClock } from "../../support/turns.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 
 /** Moves a bus into a SQLite bus, as `ollie move` does. */
-async function move(from: string, to: string, options: Partial<MoveOptions> = {}): Promise<number | undefined> {
+async function move(
+  from: string,
+  to: string,
+  { isKilled, ...options }: Partial<MoveOptions> & { readonly isKilled?: boolean } = {},
+): Promise<number | undefined> {
   const [fromPath, toPath] = [from, to].map((address) => address.replace(/^sqlite:/, ""));
   using origin = from === fromPath ? new DirectoryOrigin(from) : await openDatabaseOrigin(from, fromPath);
+  // A killed process cannot remove its fence.
+  if (isKilled) origin.unfence = () => {};
   await using target = new DatabaseTarget(toPath, PRIVATE_FILE);
   return await moveBus(origin, target, { force: false, onLoss() {}, onProgress() {}, ...options });
 }
@@ -198,7 +204,7 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     const publish = (address: string) => use(address, (bus) => bus.publish("a", "x"));
     await publish(from);
     const onProgress: MoveOptions["onProgress"] = (phase) => assert.notEqual(phase, "copying");
-    await assert.rejects(move(from, to, { onProgress }), assert.AssertionError);
+    await assert.rejects(move(from, to, { onProgress, isKilled: true }), assert.AssertionError);
     const moved = { code: "conflict", message: /: it has moved to sqlite:\/.+\/new\.db; use that address$/ };
     await assert.rejects(publish(from), moved);
     await assert.rejects(use(from, (bus) => read(bus, ">", { from: "start" })), moved);
@@ -212,6 +218,40 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     await publish(to);
     assert.equal(await move(from, to), undefined);
     assert.equal((await use(to, (bus) => read(bus, ">", { from: "start" }))).entries.length, 2);
+  });
+
+  Deno.test(`${store} stays in use when a process opens it after the check of a move`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    await use(from, (bus) => bus.publish("a", "1", { key: "k" }));
+    {
+      using stack = new DisposableStack();
+      const { claim } = DatabaseTarget.prototype;
+      stack.use(replaceMethod(DatabaseTarget.prototype, "claim", async function (this: DatabaseTarget, identity) {
+        await claim.call(this, identity);
+        stack.use(new DatabaseSync(`${directory.path}/old${scheme ? "" : "/work/groups.db"}`)).exec(
+          "SELECT * FROM keys",
+        );
+        stack.use(steppedClock(200));
+      }));
+      await assert.rejects(move(from, to), /cannot use .* for a move/);
+    }
+    await use(from, (bus) => bus.publish("a", "2"));
+    await assert.rejects(use(to, (bus) => bus.publish("a", "x")), /a move into it has not ended/);
+    assert.equal(await move(from, to), 2);
+  });
+
+  Deno.test(`${store} refuses use when the last step of a move may have succeeded`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    await use(from, (bus) => bus.publish("a", "1"));
+    const { copy } = DatabaseTarget.prototype;
+    using _copy = replaceMethod(DatabaseTarget.prototype, "copy", async function (this: DatabaseTarget, source) {
+      const finish = await copy.call(this, source);
+      return () => finish().then(() => Promise.reject(new Error("no answer")));
+    });
+    await assert.rejects(move(from, to), /no answer/);
+    await assert.rejects(use(from, (bus) => bus.publish("a", "2")), /it has moved to/);
   });
 
   Deno.test(`${store} works again without its fence, but does not replace the bus that it has moved to`, async () => {
@@ -321,7 +361,9 @@ Deno.test("a move stops for an unreadable file that arrives after its check", as
   make(from, [nameAt(0)]);
   const onProgress = () => Deno.symlinkSync("/dev/null", `${from}/events/${nameAt(1)}`);
   await assert.rejects(move(from, to, { onProgress }), /add --force/);
-  assert.equal(await move(from, to, { force: true }), 1);
+  assert(Deno.statSync(`${from}/tmp`).isDirectory, "a script can publish");
+  await use(from, (bus) => bus.publish("a", "2"));
+  assert.equal(await move(from, to, { force: true }), 2);
 });
 
 Deno.test("a move publishes the event that the ledger of a killed publisher has accepted", async () => {

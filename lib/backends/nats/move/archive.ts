@@ -15,9 +15,8 @@ import { isStreamNotFound, type Stream } from "../stream/stream.ts";
 /** The header with the number of a document's messages. */
 const PARTS_HEADER = "Ollie-Parts";
 
-/** Maximum bytes of a part, and the bytes that it leaves for its headers. The server sends a part in base64. */
+/** Maximum bytes of a part. */
 const MAX_PART_BYTES = 256 * 1024;
-const PART_HEADER_BYTES = 256;
 
 /** The rows of a page of the old log, in order. */
 export type ArchivedRow = readonly [
@@ -94,7 +93,8 @@ export class MoveArchive {
     // A higher level takes twice as long, and saves a tenth.
     const bytes = loadBuiltinModule("node:zlib").gzipSync(JSON.stringify(document), { level: 1 });
     const { publisher } = await this.sideStream.open(true);
-    const partBytes = Math.min(MAX_PART_BYTES, this.#busStream.connection.maxPayload - PART_HEADER_BYTES);
+    // The server sends a part with its headers in base64, and that must pass the link of a leaf node.
+    const partBytes = Math.min(MAX_PART_BYTES, Math.floor(this.#busStream.connection.maxPayload / 2));
     const parts = Math.ceil(bytes.length / partBytes);
     for (let part = 0; part < parts; part++) {
       const payload = bytes.subarray(part * partBytes, (part + 1) * partBytes);

@@ -85,7 +85,8 @@ async function planSchedule(
   const { via, headers: allHeaders } = parseMetadata(metadata);
   const headers = dropReservedHeaders(allHeaders, (description) => source.reportLoss(description));
   const headerBytes = SCHEDULE_HEADER_BYTES + 2 * measureUtf8(topic) + 3 * measureUtf8(key ?? "");
-  const excess = describeExcess(measureMessage({ topic, payload, headers, via }) + headerBytes, limits);
+  const bytes = measureMessage({ topic, payload, headers, via }) + headerBytes;
+  const excess = describeExcess(bytes, { ...limits, maxBytes: limits.maxScheduleBytes });
   if (excess !== undefined) return excess;
   if (readPriority(headers) !== 0) {
     source.reportLoss(`the priorities of schedules: ${MISSING_FEATURES.priority.reason}`);

@@ -64,7 +64,7 @@ export async function findLatest(
       // after `last`, so read on until no topic is missing. There may be many topics: list them again only after a
       // batch without a new one, since a missing topic may have been removed.
       if (storedTopics === undefined || !hasNews) {
-        storedTopics = await stream.requestWithRetry(() => stream.listTopics(subjects), () => !signal.aborted);
+        storedTopics = await listTopics(stream, subjects, signal);
       }
       const missing = storedTopics.filter((topic) => !seen.has(topic));
       if (missing.length === 0) return;
@@ -75,6 +75,16 @@ export async function findLatest(
     }
   }
   return { count, batches: readOnePerTopic() };
+}
+
+/** Lists the stored topics. The server would send up to 100,000 in one message, too many for the link of a leaf node. */
+async function listTopics(stream: Stream, subjects: readonly string[], signal: AbortSignal) {
+  if (!stream.isRemote) return await stream.requestWithRetry(() => stream.listTopics(subjects), () => !signal.aborted);
+  const topics = new Set<string>();
+  for await (const events of new StreamReplay(stream, subjects, "latest", { signal, headersOnly: true }).readEvents()) {
+    for (const { topic } of events) topics.add(topic);
+  }
+  return [...topics];
 }
 
 /**

@@ -4,7 +4,8 @@
  * 1. Read the old bus, and list the losses. Nothing has been written yet.
  * 2. Claim the new bus, which then refuses use.
  * 3. Fence the old bus, which then refuses use, too, and names the new one.
- * 4. Copy. The last change makes the new bus usable.
+ * 4. Copy. If that or the fence fails, remove the fence, so that the old bus is in use again.
+ * 5. Make the new bus usable. The fence stays if this fails, since the change may have been made.
  *
  * Each step is durable before the next, and can be repeated. So at most one of the buses accepts events at any time,
  * and an interrupted move starts again with step 1.
@@ -12,6 +13,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { MoveSource, type SourceListener, type SourceStore } from "./source.ts";
 
 /** The old bus of a move, which no other move can have until it is disposed. */
@@ -33,6 +35,8 @@ export interface MoveOrigin extends Disposable {
    * @throws {BusError} If another process has the bus open.
    */
   fence(address: string): Promise<void>;
+  /** Removes the fence, or the parts of it that exist. */
+  unfence(): void;
 }
 
 /** The state of a new bus: `new` if it is missing or unused, and `other` if it holds another bus or a part of one. */
@@ -54,8 +58,8 @@ export interface MoveTarget extends AsyncDisposable {
    * @throws {BusError} If the bus has been used since {@linkcode readState}.
    */
   claim(identity: string): Promise<void>;
-  /** Replaces the content of the claimed bus, and then makes its state `finished`. */
-  copy(source: MoveSource): Promise<void>;
+  /** Replaces the content of the claimed bus. Returns the function that makes its state `finished`. */
+  copy(source: MoveSource): Promise<() => Promise<void>>;
 }
 
 /** Options of {@linkcode moveBus}. */
@@ -114,6 +118,11 @@ export async function moveBus(
   }
 
   await target.claim(identity);
+  using undo = new DisposableStack();
+  undo.defer(() => {
+    // The error of the move matters more. A fence that stays names the new bus, whose error has the remedy.
+    tryOrUndefined(() => origin.unfence());
+  });
   await origin.fence(target.address);
   await using store = await origin.open();
   const source = new MoveSource(store, {
@@ -124,6 +133,8 @@ export async function moveBus(
     },
     onProgress: (...counts) => onProgress("copying", ...counts),
   });
-  await target.copy(source);
+  const finish = await target.copy(source);
+  undo.move();
+  await finish();
   return source.loadedEvents;
 }

@@ -8,7 +8,7 @@ import { until } from "../../../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../../support/ollie.ts";
 import { takeJob } from "../../../../support/reading.ts";
 import type { NatsServer } from "../nats_server.ts";
-import { type OldBus, read, readAfter, testMove } from "./moving.ts";
+import { FROM_BOTH, type OldBus, read, readAfter, testMove } from "./moving.ts";
 
 const UNFINISHED = /a move to it has not finished; wait for ollie move, or if it died, rerun it/;
 
@@ -128,6 +128,32 @@ for (
     await checkRefused(old, server, reason);
   }, { config });
 }
+
+testMove("the old bus stays in use when the server refuses the zone of a schedule", async (old, server) => {
+  await old.use((bus) => bus.publish("report", "x", { cron: "0 3 * * *", timeZone: "+02:00" }));
+  await assert.rejects(old.moveTo(server.url()), /add --force/);
+  await old.use((bus) => bus.publish("n", "1"));
+  await assert.rejects(connect(server.url()), UNFINISHED);
+  assert.equal(await old.moveTo(server.url(), { force: true }), 1);
+}, FROM_BOTH);
+
+testMove("the old bus stays in use when the server refuses a side stream", async (old, server) => {
+  const id = await fill(old);
+  await ask(server, ({ streams }) => streams.add({ name: "OTHER", subjects: ["_ollie.retained.>"] }));
+  await assert.rejects(old.moveTo(server.url()), /cannot finish the move/);
+  assert.deepEqual(await old.use((bus) => readAfter(bus, id)), ["2", "3"]);
+  await ask(server, ({ streams }) => streams.delete("OTHER"));
+  await old.moveTo(server.url());
+  await checkFilled(server.url(), id);
+}, FROM_BOTH);
+
+testMove("a zone in lower case moves, and can be published on NATS", async (old, server) => {
+  await old.use((bus) => bus.publish("a", "x", { cron: "0 3 1 1 *", timeZone: "utc" }));
+  await old.moveTo(server.url());
+  await using bus = await NatsBus.open(server.url());
+  await bus.publish("b", "x", { cron: "0 3 1 1 *", timeZone: "europe/berlin" });
+  assert.deepEqual((await bus.later?.list())?.map(({ timeZone }) => timeZone).sort(), ["Europe/Berlin", "UTC"]);
+});
 
 testMove("a move refuses a stream that it has not created, even an empty one", async (old, server) => {
   await fill(old);
