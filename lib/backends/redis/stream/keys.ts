@@ -18,7 +18,7 @@ export class StreamKeys {
   readonly format: string;
   /** The identity of the bus. */
   readonly identity: string;
-  /** A key that never exists, for checking that the server accepts writes. */
+  /** A key that never exists, for checking that the server accepts writes, and that its slot is not moving. */
   readonly probe: string;
 
   constructor(stream: string) {

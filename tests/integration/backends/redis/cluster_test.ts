@@ -5,7 +5,7 @@ import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until } from "../../../support/deadline.ts";
-import { ollie } from "../../../support/ollie.ts";
+import { ollie, Running } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { CLIENT, TestRedis } from "./redis_server.ts";
 
@@ -30,6 +30,77 @@ async function findOwner(key: string, servers: readonly TestRedis[]): Promise<Te
   return servers[replies.findIndex((reply) => !reply.startsWith("MOVED"))];
 }
 
+/** Begins to move the slot of a key. Returns the function that moves its keys, and ends the migration. */
+async function beginMigration(key: string, owner: TestRedis, next: TestRedis): Promise<() => Promise<void>> {
+  const slot = await owner.run("CLUSTER", "KEYSLOT", key);
+  const [from, to] = [await owner.run("CLUSTER", "MYID"), await next.run("CLUSTER", "MYID")];
+  await next.run("CLUSTER", "SETSLOT", slot, "IMPORTING", from);
+  await owner.run("CLUSTER", "SETSLOT", slot, "MIGRATING", to);
+  return async () => {
+    for (let keys; (keys = await owner.run("CLUSTER", "GETKEYSINSLOT", slot, "100")) !== "";) {
+      await owner.run("MIGRATE", "127.0.0.1", `${next.port}`, "", "0", "5000", "KEYS", ...keys.split("\n"));
+    }
+    for (const server of [next, owner]) await server.run("CLUSTER", "SETSLOT", slot, "NODE", to);
+  };
+}
+
+Deno.test("a publisher waits while its slot moves, and its events are stored once", async () => {
+  await using stack = new AsyncDisposableStack();
+  const servers = await startCluster(stack);
+  const owner = await findOwner("app", servers);
+  const retain = { headers: { retain: "true" } };
+  const [keyed, retaining] = [0, 1].map(() => stack.use(new RedisBus(owner.url("app"))));
+  for (const bus of [keyed, retaining]) await bus.publish("state", "first", retain);
+  const finish = await beginMigration("app", owner, servers.find((server) => server !== owner) ?? owner);
+  const publishing = Promise.all([
+    keyed.publish("n", "1"),
+    keyed.publish("n", "2", { key: "k", producer: { id: "p", sequence: 0, oldest: 0 } }),
+    // The first of these removes the hash of retained events, which the second needs.
+    retaining.publish("state", "", retain),
+    retaining.publish("state", "last", retain),
+  ]);
+  const isRefused = async () => /TRYAGAIN:count=([4-9]|\d\d)/.test(await owner.run("INFO", "errorstats"));
+  let isSettled = false;
+  Promise.allSettled([publishing]).then(() => isSettled = true);
+  await until("the retries", async () => isSettled || await isRefused());
+  const read = async (filter: string, from: "start" | "latest" | "retained") =>
+    await Array.fromAsync(keyed.subscribe(filter, { from, until: "now" }), (event) => event.text());
+  assert.deepEqual(await read("state", "retained"), ["first"]);
+  await finish();
+  await publishing;
+  assert.deepEqual(await read("n", "start"), ["1", "2"]);
+  assert.deepEqual(await read("state", "start"), ["first", "first", "", "last"]);
+  assert.deepEqual(await read("n", "latest"), ["2"]);
+});
+
+Deno.test("each script names all keys that it uses", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url(), { retention: { keep: 1, olderThanMs: 1000 } });
+  await using monitor = new Running([CLIENT, "-p", `${server.port}`, "MONITOR"]);
+  await monitor.stdout.next();
+  const keyQuota = { user: "ann", limit: 9 };
+  for (const [sequence, keyForMs] of [120_000, 345_600_000, 7000].entries()) {
+    const producer = { id: "p", sequence, oldest: 0 };
+    await bus.publish("n", "x", { key: `ü${sequence}`, keyForMs, keyQuota, producer, headers: { retain: "true" } });
+  }
+  for (const from of ["start", "latest", "retained"] as const) {
+    await Array.fromAsync(bus.subscribe(">", { from, until: "now", onGap() {} }));
+  }
+  await server.run("ECHO", "end");
+  let named: string[] = [];
+  const used = new Set<string>();
+  for (let line; (line = await monitor.stdout.next()) !== undefined && !line.endsWith('"ECHO" "end"');) {
+    const words = Array.from(line.matchAll(/"((?:[^"\\]|\\.)*)"/g), ([, word]) => word);
+    if (words[0] === "EVAL") named = words.slice(3, 3 + Number(words[2]));
+    if (!line.includes(" lua] ")) continue;
+    for (const key of words.filter((word) => /^ollie$|^{ollie}/.test(word))) {
+      assert(named.includes(key), line);
+      used.add(key);
+    }
+  }
+  assert(used.has("{ollie}:name:quota:ann"));
+});
+
 Deno.test("a bus in a cluster works at any of its servers, also when its slot moves", async () => {
   await using stack = new AsyncDisposableStack();
   const servers = await startCluster(stack);
@@ -43,17 +114,7 @@ Deno.test("a bus in a cluster works at any of its servers, also when its slot mo
   const [bus] = buses;
 
   const next = servers.find((server) => server !== owner) ?? owner;
-  const [slot, from, to] = [
-    await owner.run("CLUSTER", "KEYSLOT", "app"),
-    await owner.run("CLUSTER", "MYID"),
-    await next.run("CLUSTER", "MYID"),
-  ];
-  await next.run("CLUSTER", "SETSLOT", slot, "IMPORTING", from);
-  await owner.run("CLUSTER", "SETSLOT", slot, "MIGRATING", to);
-  for (let keys; (keys = await owner.run("CLUSTER", "GETKEYSINSLOT", slot, "100")) !== "";) {
-    await owner.run("MIGRATE", "127.0.0.1", `${next.port}`, "", "0", "5000", "KEYS", ...keys.split("\n"));
-  }
-  for (const server of [next, owner]) await server.run("CLUSTER", "SETSLOT", slot, "NODE", to);
+  await (await beginMigration("app", owner, next))();
   await bus.publish("n", "moved");
   for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 1), ["moved"]);
   assert.equal(await findOwner("app", servers), next);
