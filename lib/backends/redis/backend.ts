@@ -6,9 +6,6 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
-import type { PruneLimits } from "../../core/bus/upkeep.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { parseDuration } from "../../platform/time/duration.ts";
 import type { RedisOptions } from "./options.ts";
 
 /** The driver of Redis, which an import of `@ollie/ollie/redis` registers. */
@@ -28,7 +25,8 @@ export const redis: Backend<RedisOptions> = {
   description: `The events are in the Redis stream KEY, which ollie creates if it is missing. To log in, write
 USER:PASSWORD@ before HOST. To select a database, write its number before KEY: redis://HOST/2/KEY. rediss:// connects
 with TLS. The server must be Redis 7 or later, or Valkey. For a cluster, name one of its servers, or several with
-commas. For jobs and delayed events, use NATS, a directory or a SQLite bus.
+commas. For jobs and delayed events, use NATS, a directory or a SQLite bus. Of the limits of a server's
+--retention, Redis takes keep and older-than, for all topics together.
 
 With redis+sentinel:// or rediss+sentinel://, HOST is one or more Sentinels, and NAME is the name of the primary
 (master) that they monitor. With redis+unix://, PATH is a Unix socket, and &db=2 selects a database.
@@ -38,21 +36,12 @@ as in GraphQL Yoga's event target.`,
   runsOn: "Deno",
   isShared: true,
   options: {
-    retention: {
-      flag: "keep-events",
-      value: "LIMIT",
-      parse: parseLimit,
-      help: "remove old events beyond a number of events or an age such as 7d (default: keep all)",
-    },
     channels: { flag: "channels", help: "publish each event on the Redis channel of its topic, too" },
     ca: CA_OPTION,
   },
   examples: [
     ["ollie sub -m redis://127.0.0.1/app", "print the stored events of the stream app, then new ones"],
-    [
-      "ollie pub --keep-events 7d -d red redis://127.0.0.1/app color",
-      "publish an event, and remove those older than a week",
-    ],
+    ["ollie hub --retention older-than=7d redis://127.0.0.1/app", "serve the stream, and keep the events of a week"],
   ],
   async access(address) {
     const { formatEndpoint, parseRedisAddress } = await import("./address.ts");
@@ -62,14 +51,3 @@ as in GraphQL Yoga's event target.`,
   },
   open: async (address, options) => await driver.open(address, options),
 };
-
-/** Parses a number of events, or an age with its unit. */
-function parseLimit(text: string): PruneLimits {
-  if (/^[1-9]\d{0,14}$/.test(text)) return { keep: Number(text) };
-  const duration = parseDuration(text);
-  if (duration?.hasUnit && duration.milliseconds >= 1) return { olderThanMs: duration.milliseconds };
-  throw new BusError(
-    "invalid",
-    `cannot keep ${JSON.stringify(text)} events: write a number such as 100000, or an age such as 7d`,
-  );
-}

@@ -113,7 +113,7 @@ function describeErrorReply(message: string, { key = "" }: RedisAddress): string
     case "WRONGTYPE":
       return `has a value that is not a stream at the key ${JSON.stringify(key)}; choose another key`;
     case "OOM":
-      return "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with --keep-events";
+      return "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with ollie hub --retention";
     case "READONLY":
       return "takes no events, since it is a replica; name the primary server";
     case "MISCONF":

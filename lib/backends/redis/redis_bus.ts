@@ -112,7 +112,7 @@ export class RedisBus extends AbstractBus {
       if (policy !== undefined || channels) {
         throw new BusError(
           "invalid",
-          `retention (--keep-events) and --channels need a stream, and ${redacted} names none; add /KEY`,
+          `--retention and --channels need a stream, and ${redacted} names none; add /KEY`,
         );
       }
       const reason = `it has only channels; name a stream, as in ${findAddressTemplate(this.#address)}`;

@@ -13,8 +13,11 @@ import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 /** Limits as the user typed them. */
 type LimitFlags = { readonly [Name in typeof LIMIT_NAMES[number]]?: string };
 
-/** The backends that take limits. */
+/** The backends that `ollie prune` takes. */
 export const PRUNABLE_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];
+
+/** The backends that take `--retention`. Each refuses the rules that it cannot express. */
+const RETENTION_BACKENDS: readonly string[] = [...PRUNABLE_BACKENDS, "redis"];
 
 /** The only word without a value in a rule. */
 const KEEP_LATEST = "keep-latest";
@@ -45,8 +48,8 @@ export const RETENTION_OPTION = {
     value: "RULE",
     many: true,
     help: `remove old events while serving, by a RULE such as older-than=7d or keep=100000; BUS must be a directory, a
-SQLite bus or NATS. RULE takes the limits of ollie prune and topic=FILTER, joined by commas: older-than=7d,max-bytes=1G.
-With several rules, the first one that matches an event applies`,
+SQLite bus, NATS or Redis. RULE takes the limits of ollie prune and topic=FILTER, joined by commas:
+older-than=7d,max-bytes=1G. With several rules, the first one that matches an event applies`,
   },
 } as const satisfies OptionTable;
 
@@ -58,8 +61,8 @@ With several rules, the first one that matches an event applies`,
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];
-  if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
-    throw new UsageError(`--retention needs a directory, a SQLite bus or NATS, not ${address}`);
+  if (!RETENTION_BACKENDS.includes(findBackend(address).name)) {
+    throw new UsageError(`--retention needs a directory, a SQLite bus, NATS or Redis, not ${address}`);
   }
   const rules = texts.map(parseRule);
   if (!rules.some(hasLimit)) {

@@ -158,7 +158,7 @@ async function openServedBus(
   if (isDefault) return resources.use(new (await import("../server/default_bus.ts")).DefaultBus());
   if (findBackend(address).name === "nats") await import("../../backends/nats/mod.ts");
   if (findBackend(address).name === "redis") await import("../../backends/redis/mod.ts");
-  const policy = retention.length > 0 ? { rules: retention } : options.retention;
+  const policy = retention.length > 0 ? { rules: retention } : undefined;
   const bus = resources.use(await openRawBus(address, { ...options, sync, retention: policy, log }));
   await bus.upkeep?.openStore(onFailure);
   resources.use(bus.upkeep?.addServer());

@@ -86,8 +86,6 @@ export interface BackendOption {
    * text in the file. If it is `N`, the value is a number.
    */
   readonly value?: string;
-  /** Converts the text of the value to the option's type. It throws a `BusError` for a wrong text. */
-  readonly parse?: (text: string) => unknown;
   /** The option's help text, in one sentence. */
   readonly help: string;
   /** The environment variable that holds the value if the flag is not given. */

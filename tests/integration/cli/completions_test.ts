@@ -25,7 +25,7 @@ type Offers = readonly (readonly [line: string, offered: readonly string[]])[];
 const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "directory").flatMap(listSchemes).sort();
 
 /** The options that every subcommand with a BUS has. */
-const BUS = ["--ca", "--channels", "--replicas", "--keep-events", "--nats-creds", "--stream"];
+const BUS = ["--ca", "--channels", "--replicas", "--nats-creds", "--stream"];
 
 /** Options of `ollie pub` that none of the lines below has used. */
 const PUB = [

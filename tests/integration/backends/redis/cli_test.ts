@@ -1,6 +1,7 @@
 /** The command line on Redis: TLS, contradictory options, and servers that have dropped permissions. */
 import assert from "node:assert/strict";
 import { startHub } from "../../../servers/hub/running_hub.ts";
+import { until } from "../../../support/deadline.ts";
 import { ollie, Running, shell, startServer } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -67,10 +68,36 @@ Deno.test("ollie uses a Redis server only if it trusts its certificate", async (
 });
 
 Deno.test("options of Redis are refused where they do not apply", async () => {
-  const { stderr } = await ollie(["pub", "-d", "red", "--keep-events", "7d", "/tmp/a", "color"]);
-  assert.match(stderr, /--keep-events needs redis:\/\/HOST:PORT\/KEY, not \/tmp\/a/);
-  const wrong = await ollie(["pub", "-d", "red", "--keep-events", "7", "redis://127.0.0.1:1/a/b", "color"]);
+  const { stderr } = await ollie(["pub", "-d", "red", "--channels", "/tmp/a", "color"]);
+  assert.match(stderr, /--channels needs redis:\/\/HOST:PORT\/KEY, not \/tmp\/a/);
+  const wrong = await ollie(["pub", "-d", "red", "--channels", "redis://127.0.0.1:1/a/b", "color"]);
   assert.match(wrong.stderr, /"a\/b" is not the key of a stream/);
+});
+
+Deno.test("a hub with --retention removes the old events of other publishers from Redis", async () => {
+  await using server = await TestRedis.start();
+  await using hub = await startHub(server.url(), { args: ["--retention", "keep=2,older-than=7d"] });
+  await server.run("XADD", "ollie", "1-0", "topic", "n", "payload", "old");
+  await until("the removal by age", async () => await server.run("XLEN", "ollie") === "0");
+  for (const text of ["1", "2", "3"]) await server.run("XADD", "ollie", "*", "topic", "n", "payload", text);
+  await until("the removal by number", async () => await server.run("XLEN", "ollie") === "2");
+  assert.equal((await ollie(["events", "-f", "text", hub.url])).stdout, "n 2\nn 3\n");
+});
+
+Deno.test("a hub refuses the rules of --retention that Redis lacks", async () => {
+  await using server = await TestRedis.start();
+  const refuse = async (rule: string, bus = server.url()) => {
+    const { code, stderr } = await ollie(["hub", "-l", "127.0.0.1:0", "--retention", rule, bus]);
+    assert.notEqual(code, 0);
+    return stderr;
+  };
+  for (const rule of ["max-bytes=1G", "keep=5,keep-latest", "keep-per-topic=5", "topic=a.>,keep=5"]) {
+    assert.match(
+      await refuse(rule),
+      /^ollie hub: cannot limit the stream "ollie": Redis takes only keep and older-than.*\n$/,
+    );
+  }
+  assert.match(await refuse("keep=5", server.url("")), /--retention and --channels need a stream/);
 });
 
 Deno.test("the command line and a hub use a server at a Unix socket", async () => {

@@ -89,7 +89,7 @@ Deno.test("a publisher learns that the server's memory is full, and continues wh
   const message = await captureMessage(bus.publish("n", "2"));
   assert.match(
     message,
-    /takes no more events, since its memory is full \(maxmemory\); raise the limit, or .*--keep-events/,
+    /takes no more events, since its memory is full \(maxmemory\); raise the limit, or .*--retention/,
   );
   await server.run("CONFIG", "SET", "maxmemory", "0");
   await bus.publish("n", "3");

@@ -89,11 +89,15 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
       `ollie prune: cannot prune ${path}: it is not a bus, since it has no events/\n`,
     ],
     [1, ["prune", "--keep", "1", `${path}/x`], `ollie prune: cannot prune ${path}/x: there is no such directory\n`],
-    [2, ["hub", "--retention", "keep=1"], "ollie hub: --retention needs a directory, a SQLite bus or NATS, not mem:"],
+    [
+      2,
+      ["hub", "--retention", "keep=1"],
+      "ollie hub: --retention needs a directory, a SQLite bus, NATS or Redis, not mem:",
+    ],
     [
       2,
       ["serve9p", "-l", "tcp:0", "--retention", "keep=1", "ws://x"],
-      "--retention needs a directory, a SQLite bus or NATS, not ws://x",
+      "--retention needs a directory, a SQLite bus, NATS or Redis, not ws://x",
     ],
     [2, ["hub", "--retention", "", path], "--retention takes limits such as older-than=7d,keep=100000,max-bytes=1G"],
     [2, ["hub", "--retention", "keep=1,keep=2", path], "--retention takes limits such as"],
