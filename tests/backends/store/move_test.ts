@@ -236,7 +236,7 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
       }));
       await assert.rejects(move(from, to), /cannot use .* for a move/);
     }
-    await use(from, (bus) => bus.publish("a", "2"));
+    await use(from, (bus) => bus.publish("a", "2", { key: "other" }));
     await assert.rejects(use(to, (bus) => bus.publish("a", "x")), /a move into it has not ended/);
     assert.equal(await move(from, to), 2);
   });

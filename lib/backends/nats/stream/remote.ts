@@ -7,16 +7,37 @@
  */
 import { formatTime } from "../../../platform/time/clock.ts";
 import { NoLeaderError } from "../cluster.ts";
-import { DeliverPolicy, type ServerInfo, type StoredMsg, type StreamInfo } from "../library.ts";
-import { readMessage } from "../message.ts";
-import { addReader } from "./consumers.ts";
-import type { Stream } from "./stream.ts";
+import { parseMessageHeaders } from "../headers.ts";
+import {
+  type ConsumerConfig,
+  DeliverPolicy,
+  JetStreamApiError,
+  type JetStreamManager,
+  type ServerInfo,
+  type StoredMsg,
+  type StreamInfo,
+} from "../library.ts";
+import type { ServerConnection } from "../server_connection.ts";
 
 /** The share of `max_payload` up to which a message fits into an answer of `STREAM.MSG.GET`, with the JSON around it. */
 export const FETCHABLE_SHARE = 0.7;
 
 /** Maximum time for the delivery, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
+
+/** JetStream's error code for a stream that has no consumer left. */
+const TOO_MANY_CONSUMERS = 10_026;
+
+/** The members of `Stream` that a read needs. */
+interface RemoteStream {
+  readonly name: string;
+  readonly connection: ServerConnection;
+  readonly manager: JetStreamManager;
+  readonly isReplicated: boolean;
+  fetchInfo(): Promise<StreamInfo>;
+  createConsumerConfig(start: { readonly after: number }, subjects: readonly string[]): Partial<ConsumerConfig>;
+  removeConsumer(name: string): void;
+}
 
 /** A message by its sequence, the first of a subject from a sequence on, or the last of a subject. */
 type Query = { readonly seq?: number; readonly next_by_subj?: string; readonly last_by_subj?: string };
@@ -34,17 +55,19 @@ export function isRemoteStream(server: ServerInfo | undefined, { cluster, ...str
  *
  * @throws {Error} If a request fails. A {@linkcode NoLeaderError} means that another attempt may succeed.
  */
-export async function pullMessage(stream: Stream, query: Query): Promise<StoredMsg | null> {
+export async function pullMessage(stream: RemoteStream, query: Query): Promise<StoredMsg | null> {
   const { seq = 0, next_by_subj: next, last_by_subj: last } = query;
   const { connection, manager } = stream;
   const subject = last ?? next ?? ">";
+  const name = `ollie-${crypto.randomUUID()}`;
   const config = {
+    name,
     ...stream.createConsumerConfig({ after: Math.max(0, seq - 1) }, subject === ">" ? [] : [subject]),
     ...last !== undefined && { deliver_policy: DeliverPolicy.Last, opt_start_seq: undefined },
   };
   const followers = stream.isReplicated ? (await stream.fetchInfo()).cluster?.replicas : undefined;
-  const { name, cluster } = await addReader(stream, () => config);
   try {
+    const { cluster } = await manager.consumers.add(stream.name, config);
     // The consumer may run on a follower, which must have all that the leader had.
     if (followers?.some(({ name, current }) => name === cluster?.leader && !current)) throw new NoLeaderError();
     const response = await connection.nats.request(
@@ -52,17 +75,25 @@ export async function pullMessage(stream: Stream, query: Query): Promise<StoredM
       JSON.stringify({ batch: 1, no_wait: true }),
       { timeout: REQUEST_TIMEOUT_MS, noMux: true },
     );
-    const message = readMessage(stream, response);
-    if (message === undefined && response.headers?.code !== 404) throw new NoLeaderError();
-    if (message === undefined || ((last ?? next) === undefined && message.sequence !== seq)) return null;
+    if (!response.reply) {
+      if (response.headers?.code === 404) return null;
+      throw new NoLeaderError();
+    }
+    // The subject of the acknowledgement has two forms, which `readMessage` describes.
+    const tokens = response.reply.split(".");
+    const [sequence, , storedAt] = tokens.slice(tokens.length === 9 ? 5 : 7);
+    if ((last ?? next) === undefined && Number(sequence) !== seq) return null;
     return {
       subject: response.subject,
-      seq: message.sequence,
-      timestamp: formatTime(BigInt(message.storedAt)),
+      seq: Number(sequence),
+      timestamp: formatTime(BigInt(storedAt)),
       data: response.data,
-      lines: message.lines,
+      lines: parseMessageHeaders(response),
       string: () => response.string(),
     };
+  } catch (error) {
+    // Other readers soon end.
+    throw error instanceof JetStreamApiError && error.code === TOO_MANY_CONSUMERS ? new NoLeaderError() : error;
   } finally {
     stream.removeConsumer(name);
   }
