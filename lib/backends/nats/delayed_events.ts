@@ -374,6 +374,7 @@ async function addSource(stream: Stream, source: string, filter: string): Promis
   const hasSource = ({ sources = [] }: StreamConfig) => sources.some(({ name }) => name === source);
   const { config } = await stream.fetchInfo();
   if (hasSource(config)) return config;
+  await stream.checkSettings("schedule");
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
   return await updateConfig(
     stream,

@@ -194,7 +194,7 @@ export class GroupCopy {
     let remaining = this.#lastAnswered.count;
     let [deliveries, sequence, openIndex] = [0, 0, 0];
     while (sequence < end) {
-      const messages = await awaitJobs(consumer, Math.max(1, Math.min(PULL.jobs, remaining)), end);
+      const messages = await awaitJobs(consumer, Math.max(1, Math.min(PULL.jobs, consumer.maxBatch, remaining)), end);
       if (messages.length === 0) break;
       const answers: [subject: string, text: string][] = [];
       const written: JobRecord[] = [];

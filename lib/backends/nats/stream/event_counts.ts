@@ -11,7 +11,7 @@ import { compileFilters } from "../../../core/filter/filter.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
 import { hasLimit, type Rule } from "../../store/retention/rules.ts";
 import type { Counts } from "../../store/summaries.ts";
-import type { StreamMessage } from "../message.ts";
+import { isMarker, type StreamMessage } from "../message.ts";
 import { StreamReplay } from "./replay.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
@@ -161,7 +161,7 @@ export async function* readSummaries(
   if (after >= until) return;
   const replay = new StreamReplay(stream, subjects, { after }, { headersOnly: true, signal });
   for await (const { messages } of replay.readBatches(until)) {
-    yield messages.map(({ sequence, storedAt, event, lines }) => {
+    yield messages.filter(({ event }) => !isMarker(event)).map(({ sequence, storedAt, event, lines }) => {
       const { topic, headers, via } = event;
       const length = Number(lines.findLast(([name]) => name === SIZE_HEADER)?.[1] ?? 0);
       const size = measureStoredEvent({ topic, headers, via, payload: { length } });

@@ -8,7 +8,7 @@ import { GapError } from "../../../core/event/errors.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
-import { toEventOffset } from "../message.ts";
+import { isMarker, toEventOffset } from "../message.ts";
 import { compileRange, mayIncludeSubject, type PurgedRange, type Purges } from "./purges.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
@@ -74,7 +74,9 @@ export function toPage(stream: Stream, offset: Offset, result: ReadResult): Page
   const ranges = purges?.ranges.filter(({ until }) => until > offset.passed) ?? [];
   const start = { ...offset, purges };
   const isPurged = compilePurgeTest(stream, ranges);
-  const remaining = arrivals.filter((arrival) => arrival instanceof GapError || !isPurged(arrival));
+  const remaining = arrivals.filter((arrival) =>
+    arrival instanceof GapError || !(isMarker(arrival) || isPurged(arrival))
+  );
   const { entries, reached } = assignOffsets(start, remaining, scannedSequence);
   const [missed] = ranges
     .filter(({ version }) => version > (offset.purges?.version ?? 0))

@@ -55,6 +55,7 @@ export class StreamRetention implements RetentionTarget {
     const runs = [new StreamPruning(stream, counts.events, options, records)];
     try {
       await stream.requestOnce("prune the events", async () => {
+        await stream.checkSettings("prune");
         await runs[0].run();
         const copies = await findCopiesToPrune(retained, rules);
         if (copies === undefined) return;
@@ -80,6 +81,7 @@ export class StreamRetention implements RetentionTarget {
  */
 export async function checkRetention(stream: Stream, rules: readonly Rule[], log: Log): Promise<void> {
   checkRules(stream, rules);
+  await stream.requestOnce("read the settings", () => stream.checkSettings("prune"));
   const { name } = stream;
   const { config } = await stream.requestOnce("read the limits", () => stream.fetchInfo());
   for (const limit of ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"] as const) {

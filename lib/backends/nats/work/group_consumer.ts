@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { RawEvent } from "../../../core/event/event.ts";
 import { compileFilter, compileFilters, filterCovers } from "../../../core/filter/filter.ts";
 import { formatNewFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
@@ -14,11 +15,13 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import { isMarker } from "../message.ts";
 import type { MovedLog } from "../move/moved_log.ts";
 import { CHEAP } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { listConsumerNames } from "../stream/consumers.ts";
 import { FORMAT_DESCRIPTION } from "../stream/format.ts";
+import { explainLimit, explainRefusal, findGroupSettings } from "../stream/settings.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 import { findSequenceBeforeTime } from "../stream/time_search.ts";
 import { coversSubject, filterToSubjects, subjectsOverlap } from "../subject.ts";
@@ -98,6 +101,8 @@ export class GroupConsumer {
    * changed it.
    */
   readonly ackWaitMs: number;
+  /** Maximum number of jobs in one request. A server or an operator may limit it. */
+  readonly maxBatch: number;
   /** The id that the stream had when this object was made. */
   readonly #streamId: string;
   /** The filters, each with the number of the last event that it does not apply to. */
@@ -118,6 +123,7 @@ export class GroupConsumer {
       .map(([filter, after]) => ({ filter, after, matches: compileFilter(filter) }));
     this.#datedStart = JSON.parse(info.config.metadata?.[DATED_START] ?? "null");
     this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
+    this.maxBatch = readMaxBatch(info);
     this.#subjects = listConsumerSubjects(info);
   }
 
@@ -158,7 +164,7 @@ export class GroupConsumer {
    *   a new one
    * @param options the events that a new group begins with, and the worker's time to stop
    * @param onNotice receives the message that says where new filters begin
-   * @throws {BusError} If the group would have too many filters, or JetStream refuses it.
+   * @throws {BusError} If the group would have too many filters, has an unfit setting, or JetStream refuses it.
    */
   static async join(
     stream: Stream,
@@ -169,6 +175,7 @@ export class GroupConsumer {
     onNotice?: (notice: string) => void,
   ): Promise<GroupConsumer> {
     const { graceMs = 0 } = options;
+    await stream.checkSettings("work");
     const info = await fetchConsumerInfo(stream, group) ??
       await createConsumer(stream, group, filters ?? [">"], await locateStart(stream, group, options));
     const consumer = GroupConsumer.from(stream, info);
@@ -178,6 +185,10 @@ export class GroupConsumer {
         `cannot work on the group ${group}: the stream ${JSON.stringify(stream.name)} has a consumer ` +
           `${info.name} for another program or another prefix; use another name`,
       );
+    }
+    const refusal = explainRefusal(findGroupSettings(info.config), "work");
+    if (refusal !== undefined) {
+      throw new BusError("conflict", `cannot work on the group ${group}: its consumer ${info.name} ${refusal}`);
     }
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
@@ -198,7 +209,9 @@ export class GroupConsumer {
   }
 
   /** Whether an event matches a filter that the group had when the event was published, and is not before its start. */
-  isJob({ topic, time }: { readonly topic: string; readonly time: string }, sequence: number): boolean {
+  isJob(event: RawEvent, sequence: number): boolean {
+    if (isMarker(event)) return false;
+    const { topic, time } = event;
     const start = this.#datedStart;
     if (start !== null && sequence <= start.last && time < start.since) return false;
     return this.#starts.some(({ after, matches }) => sequence > after && matches(topic));
@@ -239,12 +252,11 @@ export class GroupConsumer {
       const metadata = (changesFilters || (current.#lacksSubjects && stream.hasMinorVersion(10))) &&
         { metadata: current.#formatMetadata(filters, (await stream.fetchState()).last) };
       const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6), ...metadata };
-      return new GroupConsumer(
-        stream,
-        group,
-        filters,
-        await stream.connection.request(() => stream.manager.consumers.update(stream.name, name, config)),
-      );
+      const update = () => stream.manager.consumers.update(stream.name, name, config);
+      const info = await stream.connection.request(update).catch((error) => {
+        throw toLimitError(error, `change the group ${group}`);
+      });
+      return new GroupConsumer(stream, group, filters, info);
     });
   }
 
@@ -436,6 +448,11 @@ async function listGroupNames(stream: Stream): Promise<string[]> {
   return names.map((name) => name.slice(CONSUMER_PREFIX.length));
 }
 
+/** Returns the maximum number of jobs in one request to a consumer. */
+export function readMaxBatch({ config }: ConsumerInfo): number {
+  return config.max_batch || Infinity;
+}
+
 /** Returns the subjects of a consumer. */
 export function listConsumerSubjects({ config }: ConsumerInfo): string[] {
   return config.filter_subjects ?? [config.filter_subject ?? ">"];
@@ -526,6 +543,12 @@ async function createConsumer(
     // Another worker may have created the group at the same moment.
     const info = await fetchConsumerInfo(stream, group);
     if (info !== undefined) return info;
-    throw error;
+    throw toLimitError(error, `create the group ${group}`);
   }
+}
+
+/** Returns an error that names the limit which a request has met. Any other error stays, since a retry may cure it. */
+function toLimitError(error: unknown, action: string): unknown {
+  const limit = explainLimit(error);
+  return limit === undefined ? error : wrapNatsError(error, `cannot ${action}: ${limit}`);
 }

@@ -172,7 +172,10 @@ export class JobRecords {
     }
   }
 
-  /** Creates the stream of the records. A cluster may not be able to do that once a node has failed. */
+  /**
+   * Creates the stream of the records, before a job needs it. The limits of an account may not allow it, and a cluster
+   * may not be able to create it once a node has failed.
+   */
   async create(): Promise<void> {
     await this.#sideStream.open(true);
   }
@@ -201,8 +204,11 @@ export class JobRecords {
     if (event === undefined) return false;
     const archived = { headers: event.headers, size: measureStoredEvent(event) };
     const { max_bytes: maxBytes } = (await this.#busStream.fetchInfo()).config;
-    if ((await this.measure()).bytes + archived.size > (maxBytes > 0 ? maxBytes : MAX_ARCHIVE_BYTES)) return false;
-    const { publisher } = await this.#sideStream.open(true);
+    const { stream, publisher } = await this.#sideStream.open(true);
+    const { config, state } = await stream.fetchInfo();
+    // If an operator has limited this stream, the copies must leave room for the records.
+    const ownLimit = config.max_bytes > 0 ? config.max_bytes / 2 : Infinity;
+    if (state.bytes + archived.size > Math.min(ownLimit, maxBytes > 0 ? maxBytes : MAX_ARCHIVE_BYTES)) return false;
     try {
       await publisher.publish(this.#formatSubject(group, `payload.${sequence}`), event.payload);
     } catch {

@@ -197,5 +197,5 @@ testOnNats("ping fails when the stream no longer accepts the events of the bus",
   await assert.rejects(bus.ping(), /it stores other\.>, not ollie\.>/);
   const sealed = { ...EVENTS, sealed: true };
   await server.administer(({ streams }) => streams.update("EVENTS", sealed));
-  await assert.rejects(bus.ping(), { code: "failed", message: /it is sealed/ });
+  await assert.rejects(bus.ping(), { code: "failed", message: /it has the setting sealed/ });
 });

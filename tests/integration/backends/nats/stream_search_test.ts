@@ -1,6 +1,6 @@
 /** A bus whose options name no stream finds the one that stores its prefix, or creates it. */
 import assert from "node:assert/strict";
-import { RetentionPolicy, type StreamConfig } from "../../../../lib/backends/nats/library.ts";
+import type { StreamConfig } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, openRawBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
@@ -153,13 +153,9 @@ test("a bus refuses a server without JetStream", async (_, server) => {
   await checkRefused(server.url(), "unsupported", /start it with -js/);
 }, {});
 
-test("a bus refuses a stream with a part of its prefix, a work queue, and one with no_ack", async (_, server) => {
+test("a bus refuses a stream with a part of its prefix", async (_, server) => {
   await addStream(server, "A", "app.a.>");
   await checkRefused(server.url("app"), "conflict", /"A" stores only a part of app\.>, with app\.a\.>; use another/);
-  await addStream(server, "QUEUE", "queue.>", { retention: RetentionPolicy.Workqueue });
-  await checkRefused(server.url("queue"), "conflict", /"QUEUE" is a work queue/);
-  await addStream(server, "SILENT", "silent.>", { no_ack: true });
-  await checkRefused(server.url("silent"), "conflict", /"SILENT" acknowledges no events/);
 });
 
 /** Users who lack one of the rights to find and create a stream. */
