@@ -27,7 +27,7 @@ import {
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
-import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError, toErrorCode, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
@@ -44,6 +44,7 @@ import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
 import { type Schedule, ScheduleIndex } from "./schedule_index.ts";
 import { updateConfig } from "./stream/config.ts";
+import { FETCHABLE_SHARE } from "./stream/remote.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic, topicToSubject } from "./subject.ts";
@@ -183,8 +184,16 @@ export class NatsDelayedEvents implements DelayedEvents {
         "unsupported",
       );
     }
-    const lines: HeaderLine[] = [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [CRON_HEADER, cron]];
-    const id = await this.#store({ ...event, options: { ...options, ...recurrence } }, lines);
+    const store = (zoneName: string) => {
+      const lines: HeaderLine[] = [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, zoneName], [CRON_HEADER, cron]];
+      return this.#store({ ...event, options: { ...options, ...recurrence } }, lines);
+    };
+    // The server looks a zone up as a file, so it refuses `utc`. The runtime's own name comes second, since that may be
+    // an old one, such as Asia/Calcutta, which not every system has.
+    const id = await store(timeZone).catch((error) => {
+      if (toErrorCode(error) !== "failed" || schedule.zone.name === timeZone) throw error;
+      return store(schedule.zone.name);
+    });
     return { id, time: formatEpochMs(schedule.next(Date.now())) };
   }
 
@@ -218,6 +227,14 @@ export class NatsDelayedEvents implements DelayedEvents {
       throw new RefusedEventError(
         `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the stream's max_msg_size of ` +
           `${maxBytes} bytes; shorten it, or raise that limit`,
+      );
+    }
+    // Neither the due event nor a read of its schedule may close the link of a leaf node.
+    const fittingBytes = Math.floor(side.stream.connection.maxPayload * (side.stream.isRemote ? FETCHABLE_SHARE : 1));
+    if (payload.length + headerBytes > fittingBytes) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the ${fittingBytes} bytes that ` +
+          "the server's max_payload leaves for a schedule; shorten it, or raise that limit",
       );
     }
     const copy = isRetained(headers) ? await this.#retained.locateCopy(topic) : undefined;

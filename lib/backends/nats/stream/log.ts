@@ -27,6 +27,7 @@ import {
   parseEventId,
   parsePosition,
 } from "../event_id.ts";
+import { isMarker } from "../message.ts";
 import type { MovedLog } from "../move/moved_log.ts";
 import { isMovedPosition, MovedReplay } from "../move/moved_replay.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
@@ -274,7 +275,8 @@ export class NatsLog implements Log<Offset> {
     if (end !== undefined && (end.streamId !== this.#stream.id || end.sequence <= state.first)) return state.first - 1;
     const last = await this.#findEnd(Math.min(state.last, (end?.sequence ?? Infinity) - 1));
     const isCounted = (event: RawEvent) =>
-      matches(event.topic) && (before === undefined || event.time < before) && (includeExpired || !isExpired(event));
+      !isMarker(event) && matches(event.topic) &&
+      (before === undefined || event.time < before) && (includeExpired || !isExpired(event));
     for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);
       const coversWholeStream = after === state.first - 1;

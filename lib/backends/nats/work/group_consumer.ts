@@ -25,6 +25,7 @@ import { explainLimit, explainRefusal, findGroupSettings } from "../stream/setti
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 import { findSequenceBeforeTime } from "../stream/time_search.ts";
 import { coversSubject, filterToSubjects, subjectsOverlap } from "../subject.ts";
+import { findFilterStart } from "./group_progress.ts";
 import type { JobRecords } from "./job_records.ts";
 
 /**
@@ -56,8 +57,8 @@ const DESCRIPTION_PATTERN = /^Ollie's work group .*?on (\S+) for (\[.*\])$/;
 const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
 
 /**
- * The field of a consumer's metadata with the number of the last event before each filter, as JSON pairs. JetStream
- * would apply a new subject from where it has last searched, which may be the last job of weeks ago.
+ * The field of a consumer's metadata with the number of the last event before each filter, as JSON pairs. See
+ * `group_progress.ts`.
  */
 const FILTER_STARTS = "ollie-filter-starts";
 
@@ -81,8 +82,8 @@ interface JoinOptions extends Pick<RawWorkOptions, "from" | "graceMs"> {
   readonly signal: AbortSignal;
 }
 
-/** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
-type ConsumerLock = Pick<JobRecords, "withLock">;
+/** The records that a change of a consumer needs. Without the lock, JetStream would let the last update win. */
+type ChangeRecords = Pick<JobRecords, "withLock" | "readProgress">;
 
 /** The consumer of one work group. */
 export class GroupConsumer {
@@ -168,7 +169,7 @@ export class GroupConsumer {
    */
   static async join(
     stream: Stream,
-    lock: ConsumerLock,
+    records: ChangeRecords,
     group: string,
     filters: readonly string[] | undefined,
     options: JoinOptions,
@@ -194,11 +195,12 @@ export class GroupConsumer {
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
     const added = selectUncovered(filters ?? [], consumer.filters);
     if (added.length === 0 && consumer.ackWaitMs >= minAckWaitMs && !consumer.#lacksSubjects) return consumer;
-    const updated = await consumer.update(lock, (current) => ({
+    const updated = await consumer.update(records, (current) => ({
       filters: widenFilters({ name: group, filters: current.filters }, filters),
       ackWaitMs: Math.max(current.ackWaitMs, minAckWaitMs),
     }));
-    if (added.length > 0) onNotice?.(formatNewFilters(group, added, "the next event"));
+    const start = info.num_waiting > 0 ? "the next event" : "the first event that the group has not passed";
+    if (added.length > 0) onNotice?.(formatNewFilters(group, added, start));
     return updated;
   }
 
@@ -233,11 +235,11 @@ export class GroupConsumer {
 
   /** Changes the consumer, which keeps its position. `change` receives the consumer as it is now. */
   update(
-    lock: ConsumerLock,
+    records: ChangeRecords,
     change: (current: GroupConsumer) => Pick<GroupConsumer, "filters" | "ackWaitMs">,
   ): Promise<GroupConsumer> {
     const { stream, group, name } = this;
-    return lock.withLock(group, async () => {
+    return records.withLock(group, async () => {
       const current = await this.reload();
       const { filters, ackWaitMs } = change(current);
       const changesFilters = filters.join(" ") !== current.filters.join(" ");
@@ -250,19 +252,22 @@ export class GroupConsumer {
         );
       }
       const metadata = (changesFilters || (current.#lacksSubjects && stream.hasMinorVersion(10))) &&
-        { metadata: current.#formatMetadata(filters, (await stream.fetchState()).last) };
+        { metadata: await current.#createMetadata(filters, records) };
       const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6), ...metadata };
       const update = () => stream.manager.consumers.update(stream.name, name, config);
-      const info = await stream.connection.request(update).catch((error) => {
+      await stream.connection.request(update).catch((error) => {
         throw toLimitError(error, `change the group ${group}`);
       });
-      return new GroupConsumer(stream, group, filters, info);
+      // WORKAROUND(NATS 2.15.3): after a restart, the server answers the first update with the old options.
+      return await this.reload();
     });
   }
 
-  /** Returns the metadata for other filters. The new ones begin after the event `last`. */
-  #formatMetadata(filters: readonly string[], last: number): Record<string, string> {
-    const starts = new Map(filters.map((filter) => [filter, last]));
+  /** Returns the metadata for other filters. The new ones begin after the events that the group has passed. */
+  async #createMetadata(filters: readonly string[], records: ChangeRecords): Promise<Record<string, string>> {
+    const { last } = await this.stream.fetchState();
+    const passed = await findFilterStart(this, records, last);
+    const starts = new Map(filters.map((filter) => [filter, passed]));
     for (const { filter, after } of this.#starts) {
       // The jobs of a removed filter stay if another one matches them, so its start must stay, too.
       const isCovered = filters.some((other) => filterCovers(other, filter));

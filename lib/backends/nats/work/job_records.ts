@@ -20,7 +20,7 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
-import { parseEventId } from "../event_id.ts";
+import { type EventIdParts, formatEventId, isEventId, parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { compareAndSwapMessage, SideStream } from "../stream/side_stream.ts";
@@ -35,6 +35,9 @@ type CountName = "unhandled" | "expired" | "discarded";
 
 /** The end of the subject of a group's lock. Its message is the time at which the lock expires, or 0. */
 const LOCK_SUBJECT_SUFFIX = "lock.consumer";
+
+/** The end of the subject of a group's progress. Its message is the id of the last event that the group has passed. */
+const PROGRESS_SUBJECT_SUFFIX = "progress.passed";
 
 /** Time after which a lock expires, and between two attempts to take it, in milliseconds. */
 const LOCK_TIMEOUT_MS = 20_000;
@@ -278,6 +281,22 @@ export class JobRecords {
     }).catch(() => {});
   }
 
+  /** Records the last event that a group has passed. */
+  async writeProgress(group: string, passed: EventIdParts): Promise<void> {
+    const { publisher } = await this.#sideStream.open(true);
+    const payload = new TextEncoder().encode(formatEventId(passed));
+    await publisher.publish(this.#formatSubject(group, PROGRESS_SUBJECT_SUFFIX), payload);
+  }
+
+  /** Returns the sequence of the last event that a group has passed; 0 without a record for the present stream. */
+  async readProgress(group: string): Promise<number> {
+    const records = await this.#sideStream.open(false);
+    const subject = this.#formatSubject(group, PROGRESS_SUBJECT_SUFFIX);
+    const id = (await records?.stream.fetchMessage({ last_by_subj: subject }))?.string() ?? "";
+    const passed = isEventId(id) ? parseEventId(id) : undefined;
+    return passed?.streamId === this.#busStream.id ? passed.sequence : 0;
+  }
+
   /** Runs a task while no other process runs one for the same group. The lock of a process that dies expires. */
   async withLock<Result>(group: string, task: () => Promise<Result>): Promise<Result> {
     const records = await this.#sideStream.open(true);
@@ -301,11 +320,8 @@ export class JobRecords {
     this.#sideStream.close();
   }
 
-  /** The subject of a payload, a count or a lock has one more token, so a search for the records does not find it. */
-  #formatSubject(
-    group: string,
-    job: number | "*" | ">" | `payload.${number}` | `count.${CountName}` | typeof LOCK_SUBJECT_SUFFIX,
-  ): string {
+  /** All other subjects have one more token than that of a record, so a search for the records does not find them. */
+  #formatSubject(group: string, job: number | "*" | ">" | `${string}.${string}`): string {
     return `${this.#sideStream.prefix}.${group}.${job}`;
   }
 

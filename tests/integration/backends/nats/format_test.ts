@@ -108,6 +108,9 @@ testOnNats("a NATS stream of format 2 has these subjects, headers and records", 
     "_ollie.work.EVENTS.g.count.unhandled 1",
     "  Ollie-Format: 2",
     "  Nats-Msg-Id: TIME-PUBLISHER",
+    "_ollie.work.EVENTS.g.progress.passed 3-STREAM",
+    "  Ollie-Format: 2",
+    "  Nats-Msg-Id: TIME-PUBLISHER",
   ]);
 });
 
