@@ -14,13 +14,24 @@ export function describeNatsError(error: unknown): string {
   if (error instanceof errors.AuthorizationError) return "it refuses this login, or requires one";
   if (error instanceof errors.UserAuthenticationExpiredError) return "the credentials have expired";
   if (error instanceof errors.TimeoutError) return "it does not answer";
+  if (isSubscriptionRefused(error)) {
+    return "it has reached the max_subscriptions of the server, the account or the user; raise that limit";
+  }
   if (isSystemError(error, "NotCapable")) return "the runtime does not allow it: it takes --allow-net";
   // Node reports this as a code, and without a message if the host has several addresses.
   if (hasCode(error, "ECONNREFUSED")) return "connection refused";
   const reason = errorReason(error);
+  if (/^maximum (account active )?connections/i.test(reason)) {
+    return "it has reached the max_connections of the server or the account; raise that limit, or close other clients";
+  }
   if (reason === "unable to parse credentials") return "the credentials are not in the format of a credentials file";
   if (reason === "server does not support 'tls'") return "it does not speak TLS; if that is intended, write nats://";
   return explainCertificateError(error) ?? reason;
+}
+
+/** Whether the server has refused a subscription because the connection has too many. */
+export function isSubscriptionRefused(error: unknown): boolean {
+  return error instanceof errors.ProtocolError && /maximum subscriptions/i.test(error.message);
 }
 
 /** Whether the server does not permit something. The client wraps such an error if it is the answer to a request. */

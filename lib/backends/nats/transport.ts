@@ -18,6 +18,7 @@ import {
   type ConnectionOptions,
   type Deferred,
   deferred,
+  errors,
   type NatsConnection,
   NatsConnectionImpl,
   ProtocolHandler,
@@ -203,6 +204,8 @@ function prepare(handler: ProtocolHandler, transport: Transport): Deferred<void>
   handler.transport = transport;
   transport.closed().then(async () => {
     handler.connected = false;
+    // A full server sends an error and closes the connection. The client would wait for its timeout.
+    if (handler.lastError instanceof errors.ProtocolError) firstPong.reject(handler.lastError);
     if (!handler.isClosed()) await handler.disconnected(transport.closeError ?? handler.lastError);
   });
   return firstPong;

@@ -5,6 +5,9 @@
  * The settings without a row need no code: `compression`, `first_seq`, `republish`, `allow_direct`, `allow_msg_ttl`,
  * `allow_rollup_hdrs` and `allow_batched` of a stream, and `max_bytes`, `num_replicas` and `sample_freq` of a consumer.
  *
+ * Four limits have no code of their own. error_reason.ts names `max_connections` and `max_subscriptions`, stream.ts
+ * names `max_ha_assets`, and the publisher halves an atomic batch until the server takes it.
+ *
  * @see `checkStreamCfg` in stream.go, and `setConsumerConfigDefaults` in consumer.go, of nats-server 2.15
  * @module
  */

@@ -122,3 +122,47 @@ Deno.test("jobs and retained events work in an operator's streams with max_bytes
   assert.equal((await bus.prune({ keep: 1 })).events, 0);
   assert.equal(await bus.groups.retry("g"), 1);
 });
+
+for (const limit of [1, 2]) {
+  Deno.test(`a reader and a worker name a max_subscriptions of ${limit}, and do not wait`, async () => {
+    await using server = await NatsServer.start({ jetStream: true, config: `max_subscriptions: ${limit}` });
+    await ollie(["pub", "-d", "x", server.url(), "a"]);
+    for (const args of [["events", server.url()], ["work", "--drain", "-g", "g", server.url(), "--", "true"]]) {
+      const { code, stderr } = await ollie(args);
+      assert.match(stderr, /max_subscriptions [^\n]*; raise that limit\n$/);
+      assert.equal(code, 1);
+    }
+  });
+}
+
+for (const owner of ["server", "account"]) {
+  Deno.test(`a client names the max_connections of its ${owner}`, async () => {
+    await using server = owner === "server"
+      ? await NatsServer.start({ jetStream: true, config: "max_connections: 1" })
+      : await startWithAccount("}, limits { max_connections: 1");
+    await using first = new NatsBus(server.url());
+    await first.publish("a", "1");
+    await using second = new NatsBus(server.url());
+    await assert.rejects(second.publish("a", "2"), /max_connections[^;]*; raise that limit/);
+  });
+}
+
+Deno.test("a replicated stream stores events in order if the server allows only small batches", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster("jetstream { limits { batch { max_msgs: 3 } } }");
+  await using bus = new NatsBus(nodes[0].url(), { replicas: 3 });
+  await bus.ping();
+  await Promise.all(NUMBERS.map((text) => bus.publish("n", text)));
+  assert.deepEqual(await takeTexts(bus.subscribe(">", { from: "start", until: "now" }), Infinity), NUMBERS);
+});
+
+Deno.test("a stream that exceeds the max_ha_assets of a cluster is refused with that name", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster("jetstream { limits { max_ha_assets: 1 } }");
+  await using first = new NatsBus(nodes[0].url("first"), { replicas: 3 });
+  await first.ping();
+  await assert.rejects(async () => {
+    for (const name of ["second", "third"]) {
+      await using bus = new NatsBus(nodes[0].url(name), { replicas: 3 });
+      await bus.ping();
+    }
+  }, /cannot create the stream .* raise the max_ha_assets/);
+});

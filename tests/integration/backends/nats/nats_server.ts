@@ -96,12 +96,12 @@ export class NatsServer extends ServerProcess {
   }
 
   /** Starts three servers with JetStream that are a cluster, and waits until each knows the leader. */
-  static async startJetStreamCluster(): Promise<readonly NatsServer[] & AsyncDisposable> {
+  static async startJetStreamCluster(config = ""): Promise<readonly NatsServer[] & AsyncDisposable> {
     const ports = await Array.fromAsync({ length: 3 }, () => freePort());
     const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
     const nodes = await Promise.all(ports.map((port, index) => {
       const cluster = `cluster { name: test, listen: '127.0.0.1:${port}', routes: ${routes} }`;
-      return NatsServer.start({ jetStream: true, config: `server_name: node${index}\n${cluster}` });
+      return NatsServer.start({ jetStream: true, config: `server_name: node${index}\n${cluster}\n${config}` });
     }));
     await using starting = new AsyncDisposableStack();
     for (const node of nodes) starting.use(node);
