@@ -62,7 +62,7 @@ export async function benchRestart(scratch: string): Promise<Row[]> {
 }
 
 /** Restarts a busy hub on a NATS server with default limits, and one on SQLite. */
-export async function compareNatsWithSqlite(scratch: string): Promise<Row> {
+async function compareNatsWithSqlite(scratch: string): Promise<Row> {
   const measure = async (address: string) => {
     await using bus = await openRawBus(address);
     for (let count = 0; count < BUSY_HUB.old; count += BATCH_SIZE) {

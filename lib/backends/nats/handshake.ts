@@ -47,7 +47,10 @@ export interface Handshake {
 export async function shakeHands(peer: Peer, options: ConnectionOptions, signal: AbortSignal): Promise<Handshake> {
   const { stream, startTls } = await connectTcp(peer.hostname, peer.port, signal);
   const reading = readInfo(stream, options.tls ? "" : "; if it has handshake_first, write tls:// in place of nats://");
-  const encrypted = options.tls ? await encryptIfSilent(peer, reading, signal) : undefined;
+  const encrypted = !options.tls ? undefined : await encryptIfSilent(peer, reading, signal).catch((error) => {
+    closeStream(stream);
+    throw error;
+  });
   if (encrypted !== undefined) {
     closeStream(stream);
     return { stream: encrypted, greeting: (await readInfo(encrypted)).greeting, isEncrypted: true };

@@ -220,6 +220,17 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     assert.equal((await use(to, (bus) => read(bus, ">", { from: "start" }))).entries.length, 2);
   });
 
+  Deno.test(`${store} is in use again when the rerun of a killed move fails its check`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    await use(from, (bus) => bus.publish("a", "1"));
+    const failIn = (failing: string): MoveOptions["onProgress"] => (phase) => assert.notEqual(phase, failing);
+    await assert.rejects(move(from, to, { onProgress: failIn("copying"), isKilled: true }), assert.AssertionError);
+    await assert.rejects(move(from, to, { onProgress: failIn("checking") }), assert.AssertionError);
+    await use(from, (bus) => bus.publish("a", "2"));
+    assert.equal(await move(from, to), 2);
+  });
+
   Deno.test(`${store} stays in use when a process opens it after the check of a move`, async () => {
     using directory = temporaryDirectory();
     const [from, to] = toAddresses(directory);

@@ -13,6 +13,14 @@ const MAX_REPLAY_CONSUMERS = 128;
 /** Interval between searches for idle holders while a replay waits for a slot, in milliseconds. */
 const REVOKE_INTERVAL_MS = 25;
 
+/** JetStream's error code for a stream that has as many consumers as it, its account or the server allows. */
+export const TOO_MANY_CONSUMERS = 10_026;
+
+/** The error for a stream that has no consumer left. Readers retry, since other readers end. */
+export class ConsumerLimitError extends Error {
+  override message = "it has no consumer left; raise max_consumers of the stream or the account";
+}
+
 /** A replay that keeps a consumer between its reads. */
 export interface SlotHolder {
   /** Time without a read after which the holder loses its slot to a waiting replay, in milliseconds. */

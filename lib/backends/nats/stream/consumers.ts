@@ -10,24 +10,17 @@ import { realTime } from "../../../platform/time/clock.ts";
 import { isResponsive } from "../cluster.ts";
 import { type ApiError, type ConsumerConfig, type ConsumerInfo, JetStreamApiError } from "../library.ts";
 import { CHEAP, REPEAT_INTERVAL_MS } from "../repeat_request.ts";
+import { ConsumerLimitError, TOO_MANY_CONSUMERS } from "./consumer_slots.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum time for an answer, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
-
-/** JetStream's error code for a stream that has as many consumers as it, its account or the server allows. */
-const TOO_MANY_CONSUMERS = 10_026;
 
 /** Minimum time between two warnings that a stream has no consumer left, in milliseconds. */
 const WARNING_INTERVAL_MS = 60_000;
 
 /** When each stream's last such warning was logged. */
 const warningTimes = new WeakMap<Stream, number>();
-
-/** The error for a stream that has no consumer left. Readers retry, since other readers end. */
-export class ConsumerLimitError extends Error {
-  override message = "it has reached its limit of consumers";
-}
 
 /**
  * Creates a consumer on one node, for one reader.

@@ -18,6 +18,7 @@ import {
   type StreamInfo,
 } from "../library.ts";
 import type { ServerConnection } from "../server_connection.ts";
+import { ConsumerLimitError, type ConsumerSlots, TOO_MANY_CONSUMERS } from "./consumer_slots.ts";
 
 /** The share of `max_payload` up to which a message fits into an answer of `STREAM.MSG.GET`, with the JSON around it. */
 export const FETCHABLE_SHARE = 0.7;
@@ -25,15 +26,13 @@ export const FETCHABLE_SHARE = 0.7;
 /** Maximum time for the delivery, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
 
-/** JetStream's error code for a stream that has no consumer left. */
-const TOO_MANY_CONSUMERS = 10_026;
-
 /** The members of `Stream` that a read needs. */
 interface RemoteStream {
   readonly name: string;
   readonly connection: ServerConnection;
   readonly manager: JetStreamManager;
   readonly isReplicated: boolean;
+  readonly consumerSlots: ConsumerSlots;
   fetchInfo(): Promise<StreamInfo>;
   createConsumerConfig(start: { readonly after: number }, subjects: readonly string[]): Partial<ConsumerConfig>;
   removeConsumer(name: string): void;
@@ -53,6 +52,7 @@ export function isRemoteStream(server: ServerInfo | undefined, { cluster, ...str
 /**
  * Returns one message, by a consumer of its own; `null` if there is none.
  *
+ * @throws {ConsumerLimitError} If the stream has no consumer left.
  * @throws {Error} If a request fails. A {@linkcode NoLeaderError} means that another attempt may succeed.
  */
 export async function pullMessage(stream: RemoteStream, query: Query): Promise<StoredMsg | null> {
@@ -92,8 +92,9 @@ export async function pullMessage(stream: RemoteStream, query: Query): Promise<S
       string: () => response.string(),
     };
   } catch (error) {
-    // Other readers soon end.
-    throw error instanceof JetStreamApiError && error.code === TOO_MANY_CONSUMERS ? new NoLeaderError() : error;
+    if (!(error instanceof JetStreamApiError) || error.code !== TOO_MANY_CONSUMERS) throw error;
+    stream.consumerSlots.revokeIdle();
+    throw new ConsumerLimitError();
   } finally {
     stream.removeConsumer(name);
   }

@@ -21,6 +21,7 @@ import {
   type StreamConfig,
 } from "../library.ts";
 import { subjectsOverlap } from "../subject.ts";
+import { TOO_MANY_CONSUMERS } from "./consumer_slots.ts";
 
 /** Time until the server ends a worker's request, in milliseconds. The worker then sends another one. */
 export const PULL_EXPIRY_MS = 60_000;
@@ -288,7 +289,7 @@ const SETTINGS: SettingsTable = {
   ],
   limits: [
     {
-      codes: [10_026],
+      codes: [TOO_MANY_CONSUMERS],
       reason: "the stream has reached its max_consumers, that of the account, or the server's default_max_consumers",
       remedy: "raise that limit, or delete unused groups",
     },

@@ -25,7 +25,6 @@ import { explainLimit, explainRefusal, findGroupSettings } from "../stream/setti
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 import { findSequenceBeforeTime } from "../stream/time_search.ts";
 import { coversSubject, filterToSubjects, subjectsOverlap } from "../subject.ts";
-import { findFilterStart } from "./group_progress.ts";
 import type { JobRecords } from "./job_records.ts";
 
 /**
@@ -266,7 +265,9 @@ export class GroupConsumer {
   /** Returns the metadata for other filters. The new ones begin after the events that the group has passed. */
   async #createMetadata(filters: readonly string[], records: ChangeRecords): Promise<Record<string, string>> {
     const { last } = await this.stream.fetchState();
-    const passed = await findFilterStart(this, records, last);
+    const hasIdleWorker = ((await this.fetchInfo())?.num_waiting ?? 0) > 0;
+    // The stream may have lost its last events since the workers recorded their progress.
+    const passed = hasIdleWorker ? last : Math.min(last, await records.readProgress(this.group));
     const starts = new Map(filters.map((filter) => [filter, passed]));
     for (const { filter, after } of this.#starts) {
       // The jobs of a removed filter stay if another one matches them, so its start must stay, too.

@@ -8,8 +8,6 @@
  * @module
  */
 import type { GroupContext } from "./delivered_job.ts";
-import type { GroupConsumer } from "./group_consumer.ts";
-import type { JobRecords } from "./job_records.ts";
 
 /**
  * Records that a group has passed all stored events, unless some are waiting jobs. It never rejects: without the
@@ -23,25 +21,11 @@ export async function recordProgress({ consumer, records }: GroupContext): Promi
   // NATS 2.9 cannot add a filter.
   if (!stream.hasMinorVersion(10)) return;
   try {
+    // The head comes first, since the group has not passed an event that arrives between the two requests.
+    const { head } = await stream.fetchState();
     const info = await consumer.fetchInfo();
-    if (info?.num_pending === 0) await records.writeProgress(group, (await stream.fetchState()).head);
+    if (info?.num_pending === 0) await records.writeProgress(group, head);
   } catch {
     // The worker reports an outage by itself.
   }
-}
-
-/**
- * Returns the sequence after which a new filter of a group begins.
- *
- * @param last the sequence of the stream's last event
- */
-export async function findFilterStart(
-  consumer: GroupConsumer,
-  records: Pick<JobRecords, "readProgress">,
-  last: number,
-): Promise<number> {
-  const info = await consumer.fetchInfo();
-  const hasIdleWorker = info !== undefined && info.num_waiting > 0;
-  // The stream may have lost its last events since the record.
-  return hasIdleWorker ? last : Math.min(last, await records.readProgress(consumer.group));
 }

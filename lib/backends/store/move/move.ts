@@ -98,6 +98,14 @@ export async function moveBus(
   }
   if (state === "new" && movedTo !== undefined) onNote?.(`${movedTo} is missing, so the move begins again`);
 
+  // A killed move has left its fence.
+  let mayUnfence = state === "unfinished" && movedTo !== undefined;
+  using undo = new DisposableStack();
+  undo.defer(() => {
+    // The error of the move matters more. A fence that stays names the new bus, whose error has the remedy.
+    if (mayUnfence) tryOrUndefined(() => origin.unfence());
+  });
+
   for (const note of target.notes ?? []) onNote?.(note);
   const losses = new Set<string>();
   const recordLoss = (description: string) => {
@@ -118,11 +126,7 @@ export async function moveBus(
   }
 
   await target.claim(identity);
-  using undo = new DisposableStack();
-  undo.defer(() => {
-    // The error of the move matters more. A fence that stays names the new bus, whose error has the remedy.
-    tryOrUndefined(() => origin.unfence());
-  });
+  mayUnfence = true;
   await origin.fence(target.address);
   await using store = await origin.open();
   const source = new MoveSource(store, {
@@ -134,7 +138,7 @@ export async function moveBus(
     onProgress: (...counts) => onProgress("copying", ...counts),
   });
   const finish = await target.copy(source);
-  undo.move();
+  mayUnfence = false;
   await finish();
   return source.loadedEvents;
 }
