@@ -79,6 +79,7 @@ testOnNats("ollie work names max_consumers in one line when its group does not f
   const { code, stderr } = await ollie(["work", "--drain", "-g", "second", server.url(), "--", "true"]);
   assert.match(stderr, /^[^\n]*cannot create the group second: [^\n]*max_consumers[^\n]*; raise that limit[^\n]*\n$/);
   assert.equal(code, 1);
+  assert.match((await ollie(["doctor", server.url()])).stdout, /problem +settings .* no consumer left/);
 });
 
 testOnNats("a new or wider group is refused when its filters are too long", {}, async (bus) => {
