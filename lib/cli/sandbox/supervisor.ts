@@ -8,6 +8,7 @@
  */
 import { findBackend, type RawBusOptions } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
+import { quoteShellWord } from "../../platform/encoding/printable.ts";
 import { caller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
 import type { Timer } from "../../platform/time/clock.ts";
@@ -83,9 +84,11 @@ export interface SandboxOptions<Settings, Ready> {
  * Runs a worker, until it ends or a signal ends it.
  *
  * @returns the exit status
+ * @throws {CommandError} If Deno runs without the unstable features of a server.
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Settings, Ready>): Promise<number> {
   const { commandName, module, served, access, settings, transferred, socketCalls, signal, log, onReady } = options;
+  checkUnstableFlags();
   const { port1: port, port2: remote } = new MessageChannel();
   const message = { commandName, served, settings, proxies: readProxyVariables(), logFormat: log, socketCalls, caller };
   const isExposed = hasExposedFile(listWrittenFiles(served.address));
@@ -136,6 +139,19 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
     clearTimeout(killTimer);
     worker.terminate();
   }
+}
+
+/**
+ * `deno install` ignores the flags in `deno.json`. WORKAROUND(Deno 2.9.6): Without `--unstable-worker-options`, Deno
+ * exits at the start of a worker. A program cannot detect that flag, so this checks the other one.
+ */
+function checkUnstableFlags(): void {
+  if ("listenDatagram" in Deno) return;
+  const flags = "--unstable-net --unstable-worker-options";
+  throw new CommandError(
+    `cannot start the sandbox: Deno needs ${flags}; add them to deno run, or install again: ` +
+      `deno install --global --force --name ollie --allow-all ${flags} ${quoteShellWord(Deno.mainModule)}`,
+  );
 }
 
 function launchConfinedWorker(launch: WorkerLaunch, ports: MessagePort[]): Worker {

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
 import { runEsbuild } from "../../../tools/release/browser_bundle.ts";
+import { UNSTABLE_FLAGS } from "../../../tools/release/program.ts";
 import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
@@ -190,7 +191,7 @@ for (const form of ["by URL", "bundled"] as const) {
 Deno.test("ollie runs from a URL, with its dashboard and its workers", async () => {
   using directory = temporaryDirectory();
   await using server = new PackageServer();
-  const permissions = ["--no-prompt", "--allow-read", "--allow-write", "--allow-net", "--unstable-worker-options"];
+  const permissions = ["--no-prompt", "--allow-read", "--allow-write", "--allow-net", ...UNSTABLE_FLAGS];
   const ollie = deno("run", server, ...permissions, `${server.url}cli.ts`);
   await says([...ollie, "pub", "--data", "red\n", "./bus", "color"], directory.path, []);
   await says([...ollie, "sub", "bus"], directory.path, ["red"]);

@@ -1,5 +1,6 @@
 /** Each subcommand drops the permissions that it no longer needs. */
 import assert from "node:assert/strict";
+import { UNSTABLE_FLAGS } from "../../../../tools/release/program.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -50,7 +51,7 @@ Deno.test("clients and servers of 9P drop the permissions that they no longer ne
   const file = `${directory.path}/probe.ts`;
   Deno.writeTextFileSync(file, probe);
   const socket = `unix:${directory.path}/s`;
-  const run = [Deno.execPath(), "run", "--quiet", "--no-check", "--unstable-worker-options", "-A", file];
+  const run = [Deno.execPath(), "run", "--quiet", "--no-check", ...UNSTABLE_FLAGS, "-A", file];
   const server = new Running([...run, "serve9p", "--listen", socket, `${directory.path}/bus`]);
   await using _ = server;
   assert.equal(await server.listening(), socket);
