@@ -105,7 +105,9 @@ export async function buildModules(
     exports[subpath] = `./${path}`;
     files.push(toArchivedFile(path, `throw new Error(${JSON.stringify(message)});\n`));
   }
-  const dependencies = Object.fromEntries(Object.entries(packages).filter(([name]) => !OPTIONAL_PEERS.includes(name)));
+  // esbuild finds the packages in another order in each run.
+  const required = Object.keys(packages).filter((name) => !OPTIONAL_PEERS.includes(name)).sort();
+  const dependencies = Object.fromEntries(required.map((name) => [name, packages[name]]));
   const peerNames = OPTIONAL_PEERS.filter((name) => name in packages);
   const peers = peerNames.length === 0 ? {} : {
     peerDependencies: Object.fromEntries(peerNames.map((name) => [name, "*"])),

@@ -41,6 +41,16 @@ Deno.test("the shop of the guide to programs has valid types", async () => {
   await run([Deno.execPath(), "check", "--config", "deno.json", ...paths]);
 });
 
+Deno.test("Deno runs the shop with the mod.ts of a checkout in place of the package", async () => {
+  using directory = temporaryDirectory();
+  const home = createProjectDirectory(directory.path);
+  writeNamedExamples(GUIDE, home);
+  const shop = Deno.readTextFileSync(`${home}/shop.ts`);
+  Deno.writeTextFileSync(`${home}/shop.ts`, shop.replace("@ollie/ollie", import.meta.resolve("../../../mod.ts")));
+  const { prints } = files.find(({ name }) => name === "order.ts") ?? assert.fail("the guide lacks order.ts");
+  assert.equal(await run(["env", "-C", home, ...RUNTIMES.Deno, "order.ts"]), prints);
+});
+
 Deno.test("the shop of the guide to programs prints what the page says", async (t) => {
   using project = temporaryDirectory();
   await installLibrary(project.path);
