@@ -11,6 +11,9 @@ import { succeed } from "./npm_project.ts";
 
 const GUIDE = "docs/guides/programs.md";
 
+/** The types alone take 25 s of CPU time, so a busy machine may need more than the usual deadline. */
+const INSTALL_DEADLINE_MS = 600_000;
+
 function findExample(text: string) {
   return parseExamples(GUIDE).find(({ code }) => code.includes(text)) ?? assert.fail(`${GUIDE} lacks ${text}`);
 }
@@ -31,7 +34,7 @@ Deno.test("npm installs the module from a git URL on a machine without Deno", as
   for (const path of [project, bin]) Deno.mkdirSync(path);
   Deno.writeTextFileSync(`${bin}/deno`, "#!/bin/sh\necho deno: not found >&2\nexit 127\n", { mode: 0o755 });
   const commands = findExample("git+file:").code.replace("file:///path/to/ollie", pathToFileURL(checkout).href);
-  await succeed(project, `PATH='${bin}':$PATH\n${commands}`);
+  await succeed(project, `PATH='${bin}':$PATH\n${commands}`, INSTALL_DEADLINE_MS);
   Deno.removeSync(checkout, { recursive: true });
 
   for (const [name, runtime] of Object.entries(RUNTIMES)) {

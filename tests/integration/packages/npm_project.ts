@@ -67,7 +67,11 @@ export const CHAT_PACKAGES = [
 export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;
 
 /** Runs a command line with a supported Node. */
-export async function run(cwd: string, script: string): Promise<{ success: boolean; output: string }> {
+export async function run(
+  cwd: string,
+  script: string,
+  deadlineMs?: number,
+): Promise<{ success: boolean; output: string }> {
   const env = {
     NO_COLOR: "1",
     PATH: PATH_WITH_NODE,
@@ -76,13 +80,13 @@ export async function run(cwd: string, script: string): Promise<{ success: boole
     npm_config_yes: "true",
   };
   const command = new Deno.Command("sh", { args: ["-ec", `exec 2>&1; ${script}`], cwd, env, stdin: "null" });
-  const { success, stdout } = await within(command.output(), `the end of ${script}`);
+  const { success, stdout } = await within(command.output(), `the end of ${script}`, deadlineMs);
   return { success, output: new TextDecoder().decode(stdout) };
 }
 
 /** Runs a command line, checks that it succeeds, and returns its output. */
-export async function succeed(cwd: string, script: string): Promise<string> {
-  const { success, output } = await run(cwd, script);
+export async function succeed(cwd: string, script: string, deadlineMs?: number): Promise<string> {
+  const { success, output } = await run(cwd, script, deadlineMs);
   assert(success, `${script}: ${output}`);
   return output;
 }
