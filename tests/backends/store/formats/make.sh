@@ -1,7 +1,8 @@
 #!/bin/bash
 # Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a SQLite bus, each with a cursor, a
 # key, schedules, a job in each state, and MQTT sessions. NUMBER-attempts.tar.gz has two more buses, with suspected
-# poison jobs, a restarting job and the output of a batch. It needs sqlite3 and mosquitto_sub.
+# poison jobs, a restarting job and the output of a batch. NUMBER-events.tar.gz has two with the events of
+# add_events.sh; if ONLY_EVENTS is set, the script writes only that one. It needs sqlite3 and mosquitto_sub.
 # The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
 set -euo pipefail
 ollie=("$@")
@@ -56,6 +57,10 @@ pack() {
   tar --owner=0 --group=0 --numeric-owner --exclude='reserve*' --exclude=cursors -czf "$samples/$format$1.tar.gz" ./*
   rm -r ./*
 }
+
+for bus in dir:directory sqlite:database; do "$samples/add_events.sh" $bus "${bus#*:}" "${ollie[@]}"; done
+pack -events
+[ -z "${ONLY_EVENTS-}" ] || exit 0
 
 for bus in dir:directory sqlite:database; do
   "${ollie[@]}" pub -d red $bus color

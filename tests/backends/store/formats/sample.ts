@@ -17,7 +17,11 @@ export function locateBus(store: typeof STORES[number], directory: string) {
 }
 
 /** Unpacks a sample of a format into a directory. */
-export function unpackSample(format: number | `${number}-attempts`, store: typeof STORES[number], directory: string) {
+export function unpackSample(
+  format: number | `${number}-${"attempts" | "events"}`,
+  store: typeof STORES[number],
+  directory: string,
+) {
   const args = ["-xzf", `${import.meta.dirname}/${format}.tar.gz`, "-C", directory];
   assert(new Deno.Command("tar", { args }).outputSync().success, `format ${format} has no sample; run make.sh`);
   return locateBus(store, directory);

@@ -2,23 +2,28 @@
 import assert from "node:assert/strict";
 import { FORMAT } from "../../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { EVENT_CHECKS } from "../../../backends/store/formats/events.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { takeJob, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
-Deno.test(`a NATS bus of format ${FORMAT} keeps its events, group, schedules and retained event`, async () => {
-  using store = temporaryDirectory();
-  const args = ["-xzf", `${import.meta.dirname}/formats/${FORMAT}.tar.gz`, "-C", store.path];
-  assert(new Deno.Command("tar", { args }).outputSync().success, `format ${FORMAT} has no sample; run make.sh`);
-  await using server = await NatsServer.start({ config: `jetstream { store_dir: "${store.path}" }\n` });
-  await using bus = new NatsBus(server.url(), { createStream: false });
+function testSample(title: string, check: (bus: NatsBus, path: string, url: string) => Promise<void>): void {
+  Deno.test(`a NATS bus of format ${FORMAT} ${title}`, async () => {
+    using store = temporaryDirectory();
+    const args = ["-xzf", `${import.meta.dirname}/formats/${FORMAT}.tar.gz`, "-C", store.path];
+    assert(new Deno.Command("tar", { args }).outputSync().success, `format ${FORMAT} has no sample; run make.sh`);
+    await using server = await NatsServer.start({ config: `jetstream { store_dir: "${store.path}" }\n` });
+    await using bus = new NatsBus(server.url(), { createStream: false });
+    await check(bus, `${store.path}/nats`, server.url());
+  });
+}
 
-  // The recurring event may have been due since the sample was made.
-  const read = (from: "start" | "retained") =>
-    takeTexts(bus.subscribe(["color", "mail.*"], { from, until: "now" }), Infinity);
-  assert.deepEqual(await read("start"), ["red", "done", "dead", "waiting"]);
-  assert.deepEqual(await read("retained"), ["red"]);
+for (const [title, check] of Object.entries(EVENT_CHECKS)) testSample(title, check);
+
+testSample("keeps its group and its schedules", async (bus, _path, url) => {
+  const mails = await takeTexts(bus.subscribe("mail.*", { from: "start", until: "now" }), Infinity);
+  assert.deepEqual(mails, ["done", "dead", "waiting"]);
 
   const schedules = (await bus.later.list()).map(({ topic, cron }) => [topic, cron]);
   assert.deepEqual(schedules, [["backup", "0 3 29 2 *"], ["reminder:ann", undefined]]);
@@ -28,5 +33,5 @@ Deno.test(`a NATS bus of format ${FORMAT} keeps its events, group, schedules and
   assert.deepEqual(states, ["mail.dead dead", "mail.waiting waiting"]);
   await using jobs = bus.work("send");
   assert.equal((await takeJob(jobs)).text(), "waiting");
-  assert.doesNotMatch((await ollie(["doctor", server.url()])).stdout, /settings/);
+  assert.doesNotMatch((await ollie(["doctor", url])).stdout, /settings/);
 });

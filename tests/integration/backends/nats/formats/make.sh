@@ -1,6 +1,6 @@
 #!/bin/bash
 # Writes the sample of a format on NATS, NUMBER.tar.gz, beside this script: the files of a server whose bus has a group,
-# schedules and a retained event. Never make an older sample again.
+# schedules and the events of add_events.sh. Never make an older sample again.
 # The arguments are the number, and the command of Ollie, such as: 2 deno run -A "$PWD/cli.ts"
 set -euo pipefail
 sample=$(realpath "$(dirname "$0")")/$1.tar.gz
@@ -12,7 +12,7 @@ trap 'kill $server 2>/dev/null; rm -r "$PWD"' EXIT
 until address=$(grep -o '127.0.0.1:[0-9]*' log); do kill -0 $server; sleep 0.1; done
 bus=nats://$address/ollie
 
-"${ollie[@]}" pub --retain -d red "$bus" color
+"${sample%/*}/../../../../backends/store/formats/add_events.sh" "$bus" nats "${ollie[@]}"
 for state in "done" dead; do "${ollie[@]}" pub -d $state "$bus" mail.$state; done
 "${ollie[@]}" work --drain -g send -e 'mail.*' --retries 0 "$bus" -- grep -q "done" || true
 "${ollie[@]}" pub -d waiting "$bus" mail.waiting
@@ -22,4 +22,4 @@ for state in "done" dead; do "${ollie[@]}" pub -d $state "$bus" mail.$state; don
 kill $server
 wait $server || true
 trap 'rm -r "$PWD"' EXIT
-tar -czf "$sample" --owner 0 --group 0 jetstream
+tar --owner=0 --group=0 --numeric-owner --exclude='reserve*' --exclude=cursors -czf "$sample" jetstream nats.*
