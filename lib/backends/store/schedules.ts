@@ -5,6 +5,7 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
+import type { OnPage } from "../../core/bus/catalog.ts";
 import { compareDueTimes, type DelayedEvent, type DelayedEvents } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness } from "../../core/bus/publish/options.ts";
@@ -129,21 +130,25 @@ export class Schedules implements DelayedEvents {
     return started.then(({ storing }) => storing);
   }
 
-  async list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+  async list(options: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+    const events = new Map<string, DelayedEvent>();
+    await this.scan(options, (page) => page.forEach((event) => events.set(event.id, event)));
+    return [...events.values()].sort(compareDueTimes);
+  }
+
+  async scan({ author }: { readonly author?: string }, onPage: OnPage<DelayedEvent>): Promise<void> {
     const [condition, ...values] = author === undefined ? ["true"] : [`${SCHEDULE_AUTHOR} = ?`, author];
     // In the order of `due`, the pages would miss a schedule that is moved to an earlier time meanwhile.
     const select = `${SELECT_LISTED} WHERE ${condition} AND version > ? ORDER BY version LIMIT ${LISTING_PAGE_SIZE}`;
-    const events = new Map<string, DelayedEvent>();
     await this.#use("list", async (sql) => {
       for (let after = 0;;) {
         const rows = sql.allArrays<ListedRow>(select, ...values, after);
-        for (const event of rows.map(toDelayedEvent)) events.set(event.id, event);
+        onPage(rows.map(toDelayedEvent));
         if (rows.length < LISTING_PAGE_SIZE) return;
         [after] = rows[LISTING_PAGE_SIZE - 1];
         if (isTurnOver()) await waitForTurn();
       }
     });
-    return [...events.values()].sort(compareDueTimes);
   }
 
   async listRange({ kind, offset, limit }: { kind: keyof typeof KIND_CLAUSES; offset: number; limit: number }) {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BusTotals, TopicCount } from "../../core/bus/catalog.ts";
+import type { BusTotals, ListedTopic, OnPage, TopicCount } from "../../core/bus/catalog.ts";
 import { hasPassed } from "../../core/event/headers.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { COLUMNS, type EventTable, formatList, MAX_KEY, MAX_SEQ, type Row, ROWS_PER_PAGE } from "./event_table.ts";
@@ -15,6 +15,12 @@ import { findTopicIds, matchesAll, selectTopicIds } from "./topic_names.ts";
 
 /** Maximum number of topics that have only a tombstone. Older ones are merged into one tombstone for all topics. */
 const MAX_EMPTY_TOPICS = 100_000;
+
+/** Number of topics that a scan counts together. Each page may have to read the summaries of all chunks. */
+const TOPICS_PER_PAGE = 8192;
+
+type CountsByTopic = Map<number, Omit<TopicTotals, "size">>;
+type ExpiredCount = readonly [topic: number, events: number, bytes: number];
 
 const COUNT_EXPIRED = "SELECT topic, count(*), sum(bytes) FROM log INDEXED BY expiring WHERE expires <= ? GROUP BY 1";
 
@@ -155,22 +161,46 @@ export function hasOtherRetained(table: EventTable, row: Row): boolean {
 export function summarizeTopics(table: EventTable, filters: readonly string[]): TopicCount[] {
   return table.database.withSnapshot(() => {
     const query = { upTo: MAX_SEQ, expiredBy: Date.now() };
-    const counts = countUnexpired(table, filters, query.expiredBy);
+    const counts = deductExpired(runToEnd(countByTopic(table, filters)), countExpired(table, query.expiredBy));
     const ids = new Set(counts.keys());
     const firstRows = runToEnd(findEnds(table, ids, "afterKey", "", query));
-    return runToEnd(findNewest(table, ids, query)).map(({ topicId, topic = "", id }) => {
-      const { events = 0, bytes = 0 } = counts.get(topicId) ?? {};
-      const first = table.ids.parseTime(firstRows.get(topicId)?.id ?? id);
-      return { topic, events, bytes, first, last: table.ids.parseTime(id) };
-    });
+    return runToEnd(findNewest(table, ids, query)).map((row) => ({
+      ...toListedTopic(table, row, counts),
+      first: table.ids.parseTime((firstRows.get(row.topicId) ?? row).id),
+    }));
   });
+}
+
+/** Passes on the counts of {@linkcode summarizeTopics} in pages. Of the other topics, it holds only the ids. */
+export function scanTopics(table: EventTable, filters: readonly string[], onPage: OnPage<ListedTopic>): void {
+  const { database } = table;
+  database.withSnapshot(() => {
+    table.verify();
+    const query = { upTo: MAX_SEQ, expiredBy: Date.now() };
+    const expired = countExpired(table, query.expiredBy);
+    // Topics with neighbouring ids are often in the same few chunks, so a page can skip the other summaries.
+    const ids = matchesAll(filters)
+      ? database.allNumbers("SELECT id AS number FROM topics ORDER BY id")
+      : [...runToEnd(findTopicIds(database, filters))].sort((a, b) => a - b);
+    for (let start = 0; start < ids.length; start += TOPICS_PER_PAGE) {
+      const page = new Set(ids.slice(start, start + TOPICS_PER_PAGE));
+      const counts = deductExpired(runToEnd(table.summaries.countByTopic(page)), expired);
+      const rows = runToEnd(findNewest(table, new Set(counts.keys()), query));
+      onPage(rows.map((row) => toListedTopic(table, row, counts)));
+    }
+  });
+}
+
+function toListedTopic(table: EventTable, newest: Row, counts: CountsByTopic): ListedTopic {
+  const { events = 0, bytes = 0 } = counts.get(newest.topicId) ?? {};
+  return { topic: newest.topic ?? "", events, bytes, last: table.ids.parseTime(newest.id) };
 }
 
 /** Returns the sums of {@linkcode summarizeTopics} over all topics, without reading a row of each. */
 export function sumTopics(table: EventTable): BusTotals {
   return table.database.withSnapshot(() => {
     const now = Date.now();
-    const counts = countUnexpired(table, [">"], now);
+    const counts = deductExpired(runToEnd(countByTopic(table)), countExpired(table, now));
     const findEndKey = (direction: Direction, skipped: readonly Row[]) => {
       const sql = `SELECT key FROM log INDEXED BY by_key WHERE removed = 0 AND ifnull(expires > ?, true)
         AND topic NOT IN (SELECT value FROM json_each(?)) ORDER BY key ${direction} LIMIT 1`;
@@ -189,13 +219,12 @@ export function sumTopics(table: EventTable): BusTotals {
   });
 }
 
-function countUnexpired(
-  table: EventTable,
-  filters: readonly string[],
-  now: number,
-): Map<number, Omit<TopicTotals, "size">> {
-  const counts: Map<number, Omit<TopicTotals, "size">> = runToEnd(countByTopic(table, filters));
-  for (const [id, events, bytes] of table.database.allArrays<number[]>(COUNT_EXPIRED, now)) {
+function countExpired(table: EventTable, now: number): ExpiredCount[] {
+  return table.database.allArrays(COUNT_EXPIRED, now);
+}
+
+function deductExpired(counts: CountsByTopic, expired: readonly ExpiredCount[]): CountsByTopic {
+  for (const [id, events, bytes] of expired) {
     const all = counts.get(id);
     if (all === undefined || all.events === events) counts.delete(id);
     else counts.set(id, { events: all.events - events, bytes: all.bytes - bytes });

@@ -16,6 +16,7 @@ import { requireBus } from "../options/missing_bus.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { formatLocalTime } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
+import { type Listing, printListing } from "../output/pager.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
@@ -82,25 +83,26 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", ...resolved.permissions);
   requireBus(resolved.location);
 
-  const list = async () =>
-    (await later.list({ author: values.author })).filter(({ topic }) => topic === (values.topic ?? topic));
+  const { author } = values;
+  const hasTopic = ({ topic }: DelayedEvent) => topic === (values.topic ?? topic);
+  const list = async () => (await later.list({ author })).filter(hasTopic);
+  if (!isCancelling) {
+    const scan: Listing<DelayedEvent>["scan"] = (onPage) =>
+      later.scan?.({ author }, (page) => onPage(page.filter(hasTopic)));
+    await printEvents({ scan, list }, values.json);
+    return 0;
+  }
   if (ids.length === 0) {
-    const events = (await list()).map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
-    if (isCancelling) {
-      let count = 0;
-      for (const { id } of events) if (await later.cancel(id)) count++;
-      logLine("ollie later", `cancelled ${count} of the events of ${values.author}`);
-    } else {
-      const format = values.json ? formatJsonLines : Deno.stdout.isTerminal() ? formatTable : formatRows;
-      await printResult(format(events));
-    }
+    let count = 0;
+    for (const { id } of await list()) if (await later.cancel(id)) count++;
+    logLine("ollie later", `cancelled ${count} of the events of ${author}`);
     return 0;
   }
   let status = 0;
   for (const id of ids) {
     // An id, or a key with its topic, needs no listing. Only the key of another author does.
     const cancel = () => values.topic === undefined ? later.cancel(id) : later.cancelKey(values.topic, id);
-    if (values.author === undefined && await cancel()) continue;
+    if (author === undefined && await cancel()) continue;
     const foundIds = findIds(await list(), id);
     if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;
     const reason = foundIds.length > 1
@@ -125,8 +127,26 @@ function findIds(events: readonly DelayedEvent[], key: string): string[] {
   ).map(({ id }) => id);
 }
 
+async function printEvents({ scan, list }: Pick<Listing<DelayedEvent>, "scan" | "list">, json: boolean): Promise<void> {
+  if (Deno.stdout.isTerminal() && !json) return await printResult(formatTable(await list()));
+  // Trailing columns that are empty in every row are left out.
+  let width = 0;
+  const measure = (events: readonly DelayedEvent[]) => {
+    for (const event of events) width = Math.max(width, toCells(event).findLastIndex((cell) => cell !== "") + 1);
+    return events;
+  };
+  await printListing({
+    scan: (onPage) => scan((page) => onPage(measure(page))),
+    list: () => list().then(measure),
+    getId: ({ id }) => id,
+    getRank: ({ time }) => time,
+    format: (events) =>
+      json ? formatJsonLines(events) : formatTsv(events.map((event) => toCells(event).slice(0, width))),
+  });
+}
+
 function formatJsonLines(events: readonly DelayedEvent[]): string {
-  return events.map((event) => `${formatDelayedJson(event)}\n`).join("");
+  return events.map((event) => `${formatDelayedJson({ ...event, topic: sanitizeTopic(event.topic) })}\n`).join("");
 }
 
 /** Formats the events for people, with the keys and the local times that they have typed. */
@@ -142,7 +162,7 @@ function formatTable(events: readonly DelayedEvent[]): string {
   };
   const rows = events.map(({ id, time, topic, key, cron = "", timeZone = "", author = "" }) => [
     formatLocalTime(time),
-    topic,
+    sanitizeTopic(topic),
     key ?? id,
     ...hasRecurring ? [cron, timeZone] : [],
     ...hasAuthors ? [author] : [],
@@ -150,11 +170,7 @@ function formatTable(events: readonly DelayedEvent[]): string {
   return formatAlignedTable(columns, rows);
 }
 
-/** Formats the events for programs. Trailing columns that are empty in every row are left out. */
-function formatRows(events: readonly DelayedEvent[]): string {
-  const rows = events.map(({ id, time, topic, key = "", cron = "", timeZone = "", author = "" }) => {
-    return [time, topic, id, cron, timeZone, toPrintable(author), toPrintable(key)];
-  });
-  const width = rows.reduce((width, row) => Math.max(width, row.findLastIndex((cell) => cell !== "") + 1), 0);
-  return formatTsv(rows.map((row) => row.slice(0, width)));
+/** Returns the columns of an event for programs. */
+function toCells({ id, time, topic, key = "", cron = "", timeZone = "", author = "" }: DelayedEvent): string[] {
+  return [time, sanitizeTopic(topic), id, cron, timeZone, toPrintable(author), toPrintable(key)];
 }

@@ -6,6 +6,7 @@
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
 import type { EventParts } from "../event/event.ts";
+import type { OnPage } from "./catalog.ts";
 
 /**
  * A delayed or recurring event that is not due yet. The published event gets another id and time.
@@ -48,6 +49,12 @@ export interface DelayedEvents {
    * @throws {BusError} If the events cannot be read.
    */
   list(options?: { readonly author?: string | undefined }): Promise<readonly DelayedEvent[]>;
+
+  /**
+   * Passes on the events of `list` in the order in which they were scheduled, without holding them all. Only a
+   * directory, a SQLite bus and `mem:` have this method.
+   */
+  scan?(options: { readonly author?: string | undefined }, onPage: OnPage<DelayedEvent>): Promise<void>;
 
   /**
    * Counts the events of each kind, and lists a range of one kind or of all, without reading the others. Only a

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { OnPage } from "../../../core/bus/catalog.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import { quoteFilters } from "../../../core/work/group_filters.ts";
@@ -73,10 +74,17 @@ export class ChosenGroup {
 
   /** Lists the jobs in some states. If there are filters, a job's topic must match one of them. */
   async listJobs(states: readonly JobState[] | undefined, filters: readonly string[]): Promise<readonly JobStatus[]> {
-    const jobs = await this.groups.jobs(this.name, states);
-    if (filters.length === 0) return jobs;
-    const matches = compileFilters(filters);
-    return jobs.filter(({ topic }) => matches(topic));
+    return (await this.groups.jobs(this.name, states)).filter(compileJobFilters(filters));
+  }
+
+  /** Passes on the jobs of {@linkcode listJobs} in pages. Returns `undefined` if the bus cannot. */
+  scanJobs(
+    states: readonly JobState[] | undefined,
+    filters: readonly string[],
+    onPage: OnPage<JobStatus>,
+  ): Promise<void> | undefined {
+    const matches = compileJobFilters(filters);
+    return this.groups.scanJobs?.(this.name, states, (jobs) => onPage(jobs.filter(matches)));
   }
 
   /** Returns the ids of the jobs that {@linkcode listJobs} finds. Reports on standard error if there are none. */
@@ -120,4 +128,10 @@ export class ChosenGroup {
     }
     return job;
   }
+}
+
+function compileJobFilters(filters: readonly string[]): (job: JobStatus) => boolean {
+  if (filters.length === 0) return () => true;
+  const matches = compileFilters(filters);
+  return ({ topic }) => matches(topic);
 }

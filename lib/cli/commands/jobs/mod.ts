@@ -28,6 +28,7 @@ import { requireBus } from "../../options/missing_bus.ts";
 import { parseTimeout } from "../../options/quantity.ts";
 import { resolveBus } from "../../options/resolve_bus.ts";
 import { logLine } from "../../output/failure.ts";
+import { printListing } from "../../output/pager.ts";
 import { print, printResult } from "../../output/stdout.ts";
 import { watchText } from "../../output/terminal.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
@@ -163,7 +164,16 @@ export async function run(args: readonly string[]): Promise<number> {
   if (action === undefined || action === "list") {
     const listedStates = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
     const listJobs = () => group.listJobs(listedStates, filters);
-    if (values.json || !Deno.stdout.isTerminal()) return await printRows(listJobs, formatJobTable, values);
+    if (values.json || !Deno.stdout.isTerminal()) {
+      await printListing({
+        scan: (onPage) => group.scanJobs(listedStates, filters, onPage),
+        list: listJobs,
+        getId: ({ id }) => id,
+        getRank: ({ time, id }) => `${time} ${id}`,
+        format: (jobs) => values.json ? formatJsonLines(jobs) : formatJobTable(jobs, Date.now(), false),
+      });
+      return 0;
+    }
     // The screen has the end of a printed table, and the start of a watched one.
     const addPreviews = createPreviewer(groups, name, values.watch ? "oldest" : "newest");
     return await printRows(() => listJobs().then(addPreviews), formatJobTable, values);
@@ -241,12 +251,12 @@ async function printRows<Row>(
 ): Promise<number> {
   if (watch) return await watchText(async () => formatTable(await read(), Date.now(), true));
   const rows = await read();
-  await printResult(
-    json
-      ? encodeTerminalSafeJson(rows.map((row) => `${JSON.stringify(row)}\n`).join(""))
-      : formatTable(rows, Date.now(), Deno.stdout.isTerminal()),
-  );
+  await printResult(json ? formatJsonLines(rows) : formatTable(rows, Date.now(), Deno.stdout.isTerminal()));
   return 0;
+}
+
+function formatJsonLines(rows: readonly unknown[]): Uint8Array {
+  return encodeTerminalSafeJson(rows.map((row) => `${JSON.stringify(row)}\n`).join(""));
 }
 
 async function printJobs(group: ChosenGroup, ids: readonly string[], json: boolean): Promise<number> {
