@@ -1,9 +1,10 @@
 /** Workers that join and leave a group in a directory at unfavourable moments. */
 import assert from "node:assert/strict";
 import { lutimesSync } from "node:fs";
-import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { succeed } from "../../../support/ollie.ts";
+import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "./database.ts";
 
@@ -82,6 +83,17 @@ Deno.test("a job that its worker has left behind waits until the worker has had 
   const [{ state, failures, due = "" }] = await bus.groups.jobs("g");
   assert.deepEqual([job?.signal.aborted, state, failures], [true, "retrying", 1]);
   assert(Date.parse(due) >= left + 3_600_000);
+});
+
+Deno.test("only an abandoned job waits for the grace period, even if its event expires earlier", async () => {
+  for (const [type, minutes] of [["abandon", 60], ["retry", 10]] as const) {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", "a", { graceMs: 3_600_000, backoffMs: [0, 0] }));
+    await bus.publish("a", "x", { ttlMs: 1_800_000 });
+    await (await takeJob(jobs)).perform({ type, reason: "it hangs", delayMs: 600_000 });
+    const [{ due = "" }] = await bus.groups.jobs("g");
+    assert.equal(Math.ceil((Date.parse(due) - Date.now()) / 600_000) * 10, minutes);
+  }
 });
 
 Deno.test("a worker whose signal is already aborted receives no jobs", async () => {

@@ -52,6 +52,21 @@ test("a cancel calls off a restart", async (bus) => {
   assert.deepEqual([state, reason], ["cancelled", undefined]);
 });
 
+test("a worker's reason with the words of a restart does not undo a cancel", async (bus) => {
+  const { id } = await bus.publish("a", "");
+  await using jobs = bus.work("g", "a", { backoffMs: [0, 0] });
+  const restarted = await takeJob(jobs);
+  await bus.groups?.retry("g", [id]);
+  const { reason } = await bus.groups?.job("g", id) ?? {};
+  assert.match(reason ?? "", /restarts/);
+  await restarted.release();
+  await (await takeJob(jobs)).retry({ reason });
+  const job = await takeJob(jobs);
+  await bus.groups?.cancel("g", [id]);
+  await job.release();
+  assert.equal((await bus.groups?.job("g", id))?.state, "cancelled");
+});
+
 test("a restarted job runs again when its lease expires", async (bus) => {
   const { id } = await bus.publish("a", "");
   await using jobs = bus.work("g", "a", { retries: 0 });
