@@ -121,13 +121,8 @@ export function createInUseError(reason: string, path: string): DatabaseInUseErr
 export function readFormat(sql: Sqlite, store: Store): number {
   const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
   if (format < FIRST_FORMAT) {
-    throw new UnusableDatabaseError(
-      "unsupported",
-      `${
-        SUBJECTS[store]
-      } has format ${format}, which is too old: this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
-        OLD_FORMAT_REMEDY,
-    );
+    const reason = `has format ${format}, which is too old: this Ollie migrates formats from ${FIRST_FORMAT} on`;
+    throw new UnusableDatabaseError("unsupported", `${SUBJECTS[store]} ${reason}`, OLD_FORMAT_REMEDY);
   }
   if (format <= FORMAT) return format;
   throw createNewerFormatError(SUBJECTS[store], format, "restore a backup from before the migration");
@@ -144,7 +139,8 @@ function inferFormat(schema: string): number {
 export function createNewerFormatError(subject: string, format: number, otherRemedy: string): UnusableDatabaseError {
   return new UnusableDatabaseError(
     "unsupported",
-    `${subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}; upgrade Ollie, or ${otherRemedy}`,
+    `${subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}`,
+    `upgrade Ollie, or ${otherRemedy}`,
   );
 }
 
@@ -152,10 +148,8 @@ export function createNewerFormatError(subject: string, format: number, otherRem
 export function createReadOnlyError(store: Store, path: string, format: number): UnusableDatabaseError {
   return new UnusableDatabaseError(
     "forbidden",
-    `${SUBJECTS[store]} has format ${format}, and this process may not write it to migrate it to format ` +
-      `${FORMAT}; let its owner, the user ${
-        system.lstatSync(path).uid
-      }, run ollie doctor on it, or use a writable copy`,
+    `${SUBJECTS[store]} has format ${format}, and this process may not write it to migrate it to format ${FORMAT}`,
+    `let its owner, the user ${system.lstatSync(path).uid}, run ollie doctor on it, or use a writable copy`,
   );
 }
 
@@ -197,7 +191,7 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
         ? `if it has an earlier format, it is too old to migrate, so ${OLD_FORMAT_REMEDY}; `
         : "";
       const remedy = `${ifOlder}if another program has changed the tables, undo that; otherwise restore a backup`;
-      throw new UnusableDatabaseError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
+      throw new UnusableDatabaseError("unsupported", `${subject} has other tables than format ${format}`, remedy);
     });
   } catch (error) {
     if (isReadOnly(error)) throw createReadOnlyError(store, path, format);

@@ -43,7 +43,7 @@ export const FAILED_SYNC_REMEDY = "check the disk and its space, then start all 
 /** The error of a connection that was open when a sync failed. */
 export class FailedSyncError extends UnusableDatabaseError {
   constructor() {
-    super("unavailable", `the disk has failed to sync, which has stopped the database; ${FAILED_SYNC_REMEDY}`);
+    super("unavailable", "the disk has failed to sync, which has stopped the database", FAILED_SYNC_REMEDY);
   }
 }
 
@@ -119,7 +119,7 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
     const remedy = isWriteRefused(error)
       ? "run ollie doctor on the bus as its owner, or else as root"
       : `check the disk and make room for a copy of ${path}, or restart the machine and only then remove ${markerPath}`;
-    throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)}); ${remedy}`);
+    throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)})`, remedy);
   }
   throw new DatabaseInUseError("unavailable", `${failure} while a program has it open`, path);
 }

@@ -10,23 +10,27 @@ import { describeLockHolders } from "../files/lock_holders.ts";
 /** The longest pauses between two attempts, in milliseconds. A short command such as `ollie pub` ends within them. */
 const BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
 
-/** The error for sound files that this process cannot use. Its message has the reason and the remedy. */
+/** The error for sound files that this process cannot use. */
 export class UnusableDatabaseError extends Error {
   override name = "UnusableDatabaseError";
   readonly code: ErrorCode;
+  readonly reason: string;
+  readonly remedy: string;
 
-  constructor(code: ErrorCode, message: string) {
-    super(message);
+  constructor(code: ErrorCode, reason: string, remedy: string) {
+    super(`${reason}; ${remedy}`);
     this.code = code;
+    this.reason = reason;
+    this.remedy = remedy;
   }
 }
 
-/** The error for a change that another connection prevents. {@linkcode retryWhileInUse} adds the remedy. */
+/** The error for a change that another connection prevents. {@linkcode retryWhileInUse} names its process. */
 export class DatabaseInUseError extends UnusableDatabaseError {
   readonly path: string;
 
   constructor(code: ErrorCode, reason: string, path: string) {
-    super(code, reason);
+    super(code, reason, `stop that process, which root can find with lsof ${path}`);
     this.path = path;
   }
 }
@@ -49,10 +53,8 @@ export async function retryWhileInUse<Result>(open: () => Result | Promise<Resul
   }
 }
 
-function addLockHolders({ code, message, path }: DatabaseInUseError): UnusableDatabaseError {
+function addLockHolders({ code, reason, remedy, path }: DatabaseInUseError): UnusableDatabaseError {
   const holders = describeLockHolders([path]);
-  const remedy = holders.length === 0
-    ? `stop that process, which root can find with lsof ${path}`
-    : ["stop these first:", ...holders].join("\n  ");
-  return new UnusableDatabaseError(code, `${message}; ${remedy}`);
+  if (holders.length > 0) remedy = ["stop these first:", ...holders].join("\n  ");
+  return new UnusableDatabaseError(code, reason, remedy);
 }

@@ -122,6 +122,6 @@ Deno.test("root gives the owner of a bus no event that is private to another use
   await machine.succeed("owner", "ollie pub -d 1 $bus a");
   await machine.succeed("member", "umask 077; echo secret > $bus/events/2026-01-01T00:00:00Z_a");
   const { stderr } = await machine.run("root", `ollie move --force $bus ${to}`);
-  assert.match(stderr, /leaves out the event .*: the owner of the bus may not read it/);
+  assert.match(stderr, /leaves out an event: cannot read the event .*: the owner of the bus may not read it/);
   assert.equal(await machine.succeed("owner", `ollie events ${to}`), "1\n");
 });

@@ -47,8 +47,7 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
       return { state: "unusable", reason: "another process holds its lock", remedy: "continue or kill that process" };
     }
     if (error instanceof UnusableDatabaseError) {
-      const [reason, remedy] = error.message.split(/; (.*)/s);
-      return { state: "unusable", reason, remedy };
+      return { state: "unusable", reason: error.reason, remedy: error.remedy };
     }
     const remedy = error instanceof UntrustedFileError
       ? "remove it"

@@ -91,7 +91,7 @@ export class MoveSource {
       return this.store.load(row);
     } catch (error) {
       if (!(error instanceof UnreadableEventError)) throw error;
-      this.reportLoss(error.message.replace(/^cannot read /, ""));
+      this.reportLoss(`an event: ${error.message}`);
     }
   }
 }

@@ -11,7 +11,7 @@ import { getLastName, lstatIfExists, resolvePath } from "../../../platform/files
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkSpace, checkSyncConflicts, checkTemporaryDirectory } from "./directory_checks.ts";
-import { type Finding, note, ok, problem } from "./finding.ts";
+import { errorToFinding, type Finding, type Level, note, ok, problem } from "./finding.ts";
 
 /** Checks a SQLite bus. To read all of its pages takes seconds for a million events. */
 export async function checkDatabase(path: string, space: DiskSpace | undefined): Promise<Finding[]> {
@@ -31,7 +31,7 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
       ok("database", `it is sound, and has ${table.readTotals().events} events in format ${FORMAT}`),
       lockError === undefined
         ? ok("publish", "you can publish")
-        : toFinding(writeError ? note : problem, "publish", lockError),
+        : toFinding("publish", lockError, writeError ? "note" : "problem"),
       walBytes <= 2 * MAX_KEPT_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
@@ -40,7 +40,7 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
       checkSpace(space),
     ].filter((finding) => finding !== undefined);
   } catch (error) {
-    return [toFinding(problem, "database", error), sync, checkSpace(space)].filter((finding) => finding !== undefined);
+    return [toFinding("database", error), sync, checkSpace(space)].filter((finding) => finding !== undefined);
   }
 }
 
@@ -53,7 +53,6 @@ function checkIntegrity(connection: DatabaseConnection): void {
   }
 }
 
-function toFinding(createFinding: typeof problem, check: string, error: unknown): Finding {
-  const [reason, remedy = "check the file"] = describeError(error).split(/; (.*)/s);
-  return createFinding(check, reason, remedy);
+function toFinding(check: string, error: unknown, level: Level = "problem"): Finding {
+  return { ...errorToFinding(check, describeError(error), "check the file"), level };
 }
