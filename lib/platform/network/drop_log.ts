@@ -17,10 +17,11 @@ export interface DroppedClient {
 }
 
 /**
- * Logs that the server has closed a connection. The reason begins with the server's own words. Text from the client
- * follows a colon or is in quotes.
+ * Logs that the server has closed a connection.
+ *
+ * @param kind a fixed name, if the reason has a number or a text that the client can choose
  */
-export type DropLog = (client: DroppedClient, reason: string) => void;
+export type DropLog = (client: DroppedClient, reason: string, kind?: string) => void;
 
 /** Maximum characters of a name, and of a reason. A client can send a megabyte for either. */
 const MAX_CHARACTERS = 300;
@@ -28,7 +29,7 @@ const MAX_CHARACTERS = 300;
 /** Makes the log of one server. It has each kind of reason at most once a minute, so clients cannot flood it. */
 export function createDropLog(log: (message: string) => void = () => {}): DropLog {
   const logThrottled = throttleLog(log);
-  return (client, reason) => logThrottled(reason.replace(/[:;"].*|\d+/gs, ""), formatDrop(client, reason));
+  return (client, reason, kind = reason) => logThrottled(kind, formatDrop(client, reason));
 }
 
 /** Formats the line for a closed connection. */

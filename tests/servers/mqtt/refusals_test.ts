@@ -111,6 +111,16 @@ Deno.test("a message that still waits when its token is revoked is stored after 
   while ((await takeTexts(events, 1))[0] !== "last");
 });
 
+Deno.test("the log has one line for the connections that close for one reason, whatever their packets", async () => {
+  const logged: string[] = [];
+  await using served = await serveMemory({ log: (line) => void logged.push(line) });
+  for (const packet of [CONNACK, [0xd0, 0], [...CONNECT]]) {
+    using device = await open(served.url, CONNECT, Uint8Array.from(packet));
+    await ending(device);
+  }
+  assert.equal(logged.length, 1, logged.join("\n"));
+});
+
 Deno.test("the log names each client that loses messages once a minute, and no more than a hundred", async () => {
   const logged: string[] = [];
   await using served = await serveMemory({ log: (line) => void logged.push(line) });

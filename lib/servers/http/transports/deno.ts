@@ -69,7 +69,7 @@ function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropL
     const message = event instanceof ErrorEvent ? event.message : "";
     if (/from ping/.test(message)) logDrop({ address }, PING_TIMEOUT_REASON);
     else if (/invalid|frame|reserved|fragment/i.test(message)) {
-      logDrop({ address }, `the client broke a rule or a limit of WebSocket: ${message}`);
+      logDrop({ address }, `the client broke a rule or a limit of WebSocket: ${message}`, "protocol");
     }
   });
   return socket;

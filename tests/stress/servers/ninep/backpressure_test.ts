@@ -243,7 +243,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
       pendingWrites: { bytes: 0 },
       onCloseError() {},
       onVersion() {},
-      log: (line) => log.push(line),
+      onInternalError: (error) => log.push(String(error)),
       onDrop: (reason) => log.push(reason),
     });
     return { stream, ended: session.run() };
@@ -285,7 +285,7 @@ Deno.test("if unread replies take too much memory, the server closes the connect
       pendingWrites: { bytes: 0 },
       onCloseError() {},
       onVersion() {},
-      log: (line) => log.push(line),
+      onInternalError: (error) => log.push(String(error)),
       onDrop: (reason) => log.push(reason),
     });
     return { stream, ended: session.run() };
@@ -325,7 +325,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     onDrop() {},
     onCloseError() {},
     onVersion() {},
-    log() {},
+    onInternalError() {},
   });
   const ended = session.run();
   await until("the requests", () => received === requests.length);
