@@ -7,7 +7,6 @@
 import { ERROR_CODE_HEADER } from "../../platform/errors/bus_error.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorMessage, formatRootCause } from "../../platform/runtime/errors.ts";
-import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 import {
@@ -37,6 +36,8 @@ export interface CloseInfo {
   readonly code?: number;
   /** The HTTP status with which the hub refused the connection, where the platform reports it. */
   readonly status?: number;
+  /** The socket's own error, where the platform reports it. */
+  readonly cause?: unknown;
 }
 
 /** The answer to a request for a hub's `/access`. */
@@ -54,15 +55,18 @@ export interface AccessStatus {
  *
  * @param reason the platform's own error message
  * @param status the HTTP status with which the hub refused the connection, where the platform reports it
+ * @param cause the platform's own error
  * @returns the reason, as a clause for an error message
  */
 export async function explainConnectFailure(
   address: HubAddress,
   reason: string,
   status: number | undefined,
+  cause?: unknown,
 ): Promise<string> {
   // A proxy may refuse a tunnel, and still pass the request below.
-  const knownReason = denoNetwork?.explainPermissionError(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
+  const knownReason = denoNetwork?.explainPermissionError(reason) ??
+    denoNetwork?.webSocketReason(address.url, reason, cause);
   if (knownReason !== undefined) return knownReason;
   const proxy = denoNetwork?.proxyName(address.url);
   let probe: AccessStatus;
@@ -85,7 +89,7 @@ export async function explainConnectFailure(
   const refusal = refusalStatus === undefined
     ? WEBSOCKET_REFUSED_REASON
     : explainUpgradeStatus(refusalStatus, address.token);
-  if (refusalStatus === 401) return `${refusal}${await fetchTokenFault(address)}`;
+  if (refusalStatus === 401) return await fetchTokenFault(address) ?? refusal;
   if (proxy === undefined) return refusal;
   return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
 }
@@ -107,11 +111,11 @@ export async function explainRequestFailure(
     await detectSchemeMismatch(address) ?? `no hub answers there (${reason})`;
 }
 
-/** Asks why the hub refuses a JSON Web Token. Returns the end of an error message, which may be empty. */
-async function fetchTokenFault(address: HubAddress): Promise<string> {
-  if (!address.token?.includes(".")) return "";
-  const { text } = await sendHubRequest(address, "GET", "access", undefined).catch(() => ({ text: "" }));
-  return text.startsWith(TOKEN_REFUSAL_PREFIX) ? `: ${text.slice(TOKEN_REFUSAL_PREFIX.length).trimEnd()}` : "";
+/** Asks why the hub refuses a JSON Web Token. Returns `undefined` without such an answer. */
+async function fetchTokenFault(address: HubAddress): Promise<string | undefined> {
+  if (!address.token?.includes(".")) return undefined;
+  const response = await sendHubRequest(address, "GET", "access", undefined).catch(() => undefined);
+  return response?.status === 401 && response.code !== undefined ? `${response.text.trimEnd()} (401)` : undefined;
 }
 
 function formatTimeoutReason({ url }: HubAddress): string {

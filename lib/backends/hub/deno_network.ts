@@ -36,9 +36,9 @@ function proxyName(url: string): string | undefined {
 }
 
 /** Explains the error of a WebSocket, if it proves a fault of the certificate or a refusal by the proxy. */
-function webSocketReason(url: string, reason: string): string | undefined {
-  return explainUntrustedCertificate(url, reason) ??
-    (isProxyRefusal(reason) ? explainProxyError(new URL(url), reason) : undefined);
+function webSocketReason(url: string, reason: string, cause: unknown): string | undefined {
+  const refusal = [cause, reason].find(isProxyRefusal);
+  return explainUntrustedCertificate(url, reason) ?? (refusal ? explainProxyError(new URL(url), refusal) : undefined);
 }
 
 /** Explains the error of an HTTP request, if the certificate, the proxy or a server without TLS may be the cause. */

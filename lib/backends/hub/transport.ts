@@ -62,9 +62,10 @@ export interface Transport {
    *
    * @param reason the socket's own error message
    * @param status the HTTP status with which the hub refused it, if that is known
+   * @param cause the socket's own error, where the platform reports it
    * @returns the reason, as a clause for an error message
    */
-  explain?(reason: string, status: number | undefined): Promise<string>;
+  explain?(reason: string, status: number | undefined, cause: unknown): Promise<string>;
   /**
    * Asks with which HTTP status the hub, or a proxy in its place, answers this client. No `WebSocket` reports which of
    * them has answered, and those of browsers and of Node hide the status. Without it, each status is the hub's.
@@ -131,7 +132,7 @@ export function createUrlTransport(address: HubAddress): Transport {
     connect: () => open(url + query, listSubprotocols(address.token)),
     // Without its token, the client might be let in as an anonymous one.
     connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
-    explain: (reason, status) => explainConnectFailure(address, reason, status),
+    explain: (...failure) => explainConnectFailure(address, ...failure),
     fetchStatus: () => fetchAccessStatus(address),
     request: (method, path, body) => sendHubRequest(address, method, path, body),
     // Other runtimes do not report enough, and a browser would log each further attempt as an error.

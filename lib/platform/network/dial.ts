@@ -9,7 +9,7 @@ import { writeAll } from "../encoding/bytes.ts";
 import type { DenoConnection, DenoRuntime } from "../runtime/deno.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { formatUrlHostPort, isLoopback, stripBrackets } from "./address.ts";
-import { canReadProxyVariables, createProxyRefusalError, parseUrlCredentials, selectProxy } from "./proxy.ts";
+import { canReadProxyVariables, parseUrlCredentials, ProxyRefusalError, selectProxy } from "./proxy.ts";
 
 /** Maximum bytes of a proxy's response to `CONNECT`. */
 const MAX_RESPONSE_BYTES = 16_384;
@@ -80,5 +80,5 @@ async function requestTunnel(connection: DenoConnection, proxy: URL, target: str
   }
   const [, status] = /^HTTP\/1\.[01] (\d{3})/.exec(response) ?? [];
   if (status === undefined) throw new Error("the response of the proxy is not HTTP");
-  if (!status.startsWith("2")) throw createProxyRefusalError(Number(status));
+  if (!status.startsWith("2")) throw new ProxyRefusalError(Number(status));
 }

@@ -193,7 +193,7 @@ export async function fetchWithProxy(url: URL, init: RequestInit, ca: string | u
   const isProxyResponse = status === 407 || (status >= 400 && /html/i.test(headers.get("content-type") ?? ""));
   if (!isProxyResponse || url.protocol !== "http:" || selectProxy(url) === undefined) return response;
   await response.body?.cancel();
-  throw createProxyRefusalError(status);
+  throw new ProxyRefusalError(status);
 }
 
 /** Errors of Deno about the first hop, which is the proxy if there is one. */
@@ -201,14 +201,20 @@ const UNREACHABLE_PATTERN = /tcp connect error|dns error|Proxy server unreachabl
 
 const INVALID_PROXY_URL_REASON = "the variable has no URL of a proxy";
 
-/** Returns the error for a status with which a proxy has answered. {@linkcode explainProxyError} explains it. */
-export function createProxyRefusalError(status: number): Error {
-  return new Error(`the proxy has answered ${status}`);
+/** The error for a status with which a proxy has answered. {@linkcode explainProxyError} explains it. */
+export class ProxyRefusalError extends Error {
+  readonly status: number;
+
+  constructor(status: number) {
+    super(`the proxy has answered ${status}`);
+    this.status = status;
+  }
 }
 
 /** Whether an error proves that the proxy was reached, and has not let the client through. */
 export function isProxyRefusal(error: unknown): boolean {
-  return /the proxy has answered|unsuccessful tunnel|proxy authentication required/.test(formatCauseChain(error));
+  return error instanceof ProxyRefusalError ||
+    /unsuccessful tunnel|proxy authentication required/.test(formatCauseChain(error));
 }
 
 /**
@@ -229,11 +235,11 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
     return `${variable} is not the URL of a proxy; write http://HOST:PORT (or https:// or socks5://), ` +
       `with any login %-encoded, ${bypass}`;
   }
-  if (/answered 40[17]|proxy authentication required|auth failure|auth methods/i.test(causes)) {
+  const status = error instanceof ProxyRefusalError ? error.status : "no tunnel";
+  if (status === 401 || status === 407 || /proxy authentication required|auth failure|auth methods/i.test(causes)) {
     return `${name} requires a login, or does not accept this one; write USER:PASSWORD@ before its host`;
   }
   if (isProxyRefusal(error)) {
-    const [, status = "no tunnel"] = /has answered (\d+)/.exec(causes) ?? [];
     return `${name} does not connect to ${target} (${status}); check the server there, the login in ${variable} ` +
       `and the ports that the proxy allows, ${bypass}`;
   }

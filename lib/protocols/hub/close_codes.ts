@@ -16,9 +16,6 @@ export const CLOSE_TRY_AGAIN_LATER = 1013;
  */
 export const CLOSE_UNAUTHORIZED = 4401;
 
-/** The reason beside {@linkcode CLOSE_UNAUTHORIZED} if the hub has stored no event of the connection. */
-export const LOGIN_REFUSED_REASON = "the login was refused";
-
 /** Close code for a client that has renewed its token with that of another user. It must not resume as that user. */
 export const CLOSE_OTHER_NAME = 4409;
 

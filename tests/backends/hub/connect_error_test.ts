@@ -23,6 +23,16 @@ Deno.test("the reason of a failed connection depends on whether the hub accepts 
   );
 });
 
+Deno.test("the reason for a refused JSON Web Token is the hub's, in any wording", async () => {
+  const explain = async (headers: Record<string, string>) => {
+    const respond = () => new Response("it is too old\n", { status: 401, headers });
+    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, respond);
+    return await explainConnectFailure(parseHubAddress(`ws://127.0.0.1:${server.addr.port}`, "a.b.c"), "failed", 401);
+  };
+  assert.equal(await explain({ "ollie-error-code": "forbidden" }), "it is too old (401)");
+  assert.doesNotMatch(await explain({}), /too old/, "the page of a proxy is not a reason");
+});
+
 Deno.test("a long token is not the reason if the hub was down only at first", async () => {
   const token = "t".repeat(9000);
   await using hub = await LocalHub.start("mem:", { tokens: await Tokens.parse(`${token} ann all\n`) });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { HubBus } from "../../../lib/backends/mod.ts";
 import { sleep } from "../../../lib/platform/async/timers.ts";
 import { loadWs } from "../../../lib/platform/network/ws_loader.ts";
-import { CLOSE_UNAUTHORIZED, LOGIN_REFUSED_REASON } from "../../../lib/protocols/hub/close_codes.ts";
+import { CLOSE_UNAUTHORIZED } from "../../../lib/protocols/hub/close_codes.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { type Asked, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { until } from "../../support/deadline.ts";
@@ -63,7 +63,8 @@ Deno.test("a refused login is an unknown outcome only for an event that an earli
   const peer = await hub.next();
   const codes = listCodes([retried, publish()]);
   for (let n = 0; n < 2; n++) await peer.next();
-  peer.close(CLOSE_UNAUTHORIZED, LOGIN_REFUSED_REASON);
+  peer.send({ type: "__refused", payload: {} });
+  peer.close(CLOSE_UNAUTHORIZED);
   assert.deepEqual(await codes, ["unknown-outcome", "forbidden"]);
 });
 

@@ -9,7 +9,6 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
 import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
-import { LOGIN_REFUSED_REASON } from "../../../protocols/hub/close_codes.ts";
 import {
   type Access,
   createLoginFailure,
@@ -64,7 +63,10 @@ export class SessionLogin {
   admit(): void {
     const { access } = this.#session.visitor;
     if (access !== undefined) {
-      if (isRefusal(access)) return this.#revoke(new BusError("forbidden", LOGIN_REFUSED_REASON));
+      if (isRefusal(access)) {
+        this.#session.sendRefusal();
+        return this.#revoke(new BusError("forbidden", "the login was refused"));
+      }
       this.setAccess(access);
     }
     this.isReported = this.#session.isOpen;

@@ -1,7 +1,7 @@
 /** A login that takes time: as the promise in `access`, or before `addConnection`. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { MemoryBus } from "../../../../lib/backends/mod.ts";
+import { HubBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { Access, type AddConnectionOptions, Hub } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -102,6 +102,33 @@ for (const [failure, [code, fail]] of Object.entries(FAILURES)) {
     assert.deepEqual([(await events.next()).value?.topic, host.reports], ["last", []]);
   });
 }
+
+Deno.test("an event that waits for a login is forbidden when that is refused", async () => {
+  await using host = startHost("ollie.v1");
+  await using client = new HubBus(host.url);
+  const login = startLogin();
+  const refused = assert.rejects(client.publish("chat", "early"), { code: "forbidden" });
+  const socket = await host.accept();
+  host.hub.addConnection(socket, { access: login.promise });
+  await waitForFrame(socket, "early");
+  login.resolve(undefined);
+  await refused;
+});
+
+Deno.test("a logout with the words of a refused login does not report a stored event as forbidden", async () => {
+  await using host = startHost("ollie.v1");
+  await using client = new HubBus(host.url);
+  const publishBatch = host.bus.publishBatch.bind(host.bus);
+  const unknown = assert.rejects(client.publish("chat", "stored"), { code: "unknown-outcome" });
+  const socket = await host.accept();
+  host.bus.publishBatch = async (...batch) => {
+    const results = await publishBatch(...batch);
+    await host.hub.changeAccess(socket, undefined, "the login was refused by an administrator");
+    return results;
+  };
+  host.hub.addConnection(socket, { access: ann });
+  await unknown;
+});
 
 Deno.test("the result of a login does not undo a change of the permissions", async () => {
   await using host = startHost();

@@ -196,7 +196,10 @@ Deno.test("a client with a token function", async (t) => {
       });
     }
     assert.equal(closes[0].code, 1013);
-    await until("the refusal", () => errors.some(({ reason }) => reason.includes("(401): it has expired;")));
+    await until(
+      "the refusal",
+      () => errors.some(({ reason }) => reason.includes(": cannot accept the token: it has expired;")),
+    );
     return { spoke, events, login, [Symbol.asyncDispose]: () => spoke.close() };
   }
 
