@@ -9,9 +9,6 @@ import { tryOrUndefined } from "../platform/runtime/errors.ts";
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
 export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
 
-/** The beginning of an error that names the fault of a token. */
-export const TOKEN_REFUSAL_PREFIX = "cannot accept the token: ";
-
 /**
  * Reads the token of a request, from its `Authorization` or from a subprotocol. Browsers cannot set the `Authorization`
  * of a WebSocket.
