@@ -12,7 +12,7 @@ import { MEMORY_OPTION, parseMemory } from "../options/memory.ts";
 import { MODE_OPTION, parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
-import { LOG_OPTION, setLogFormat } from "../output/log.ts";
+import { LOG_OPTION, setUpLog } from "../output/log.ts";
 import { prepareServer, runServer, SERVED_BUS_OPERAND } from "../server/server.ts";
 
 const options = {
@@ -69,7 +69,7 @@ take jobs.`,
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;
-  setLogFormat(values.log);
+  setUpLog("ollie serve9p", values.log);
   if (values.debug && values.log === "json") throw new UsageError("--debug prints text: leave out --log json");
   if (values.listen.length === 0) {
     throw new UsageError("name an address to listen at: --listen unix:PATH or tcp:HOST:PORT");

@@ -5,9 +5,10 @@
  */
 import { redactSecrets } from "../../core/bus/address.ts";
 import { encodeTerminalSafeJson } from "../../core/event/json.ts";
+import { redirectWarnings } from "../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import type { OptionTable } from "../options/command.ts";
-import { type LogDetails, printError, setLogWriter } from "./failure.ts";
+import { type LogDetails, logLine, printError, setLogWriter } from "./failure.ts";
 
 /** `--log` of the servers. */
 export const LOG_OPTION = {
@@ -27,8 +28,9 @@ export const LOG_OPTION = {
 /** A format of the log. */
 export type LogFormat = keyof typeof LOG_OPTION.log.words;
 
-/** Sets the log format of this thread. */
-export function setLogFormat(format: LogFormat | undefined): void {
+/** Sets the log format of this thread, and sends the warnings of its bus to the log. */
+export function setUpLog(commandName: string, format: LogFormat | undefined): void {
+  redirectWarnings((message) => logLine(commandName, message, { level: "warning" }));
   if (format === "json") setLogWriter(writeJson);
 }
 

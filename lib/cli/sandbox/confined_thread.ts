@@ -12,7 +12,7 @@ import { caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables } from "../../platform/network/proxy.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 import { reportFailure } from "../output/failure.ts";
-import { setLogFormat } from "../output/log.ts";
+import { setUpLog } from "../output/log.ts";
 import { restrictAccess } from "./landlock.ts";
 import { launchWorker, type WorkerLaunch } from "./launch.ts";
 import { listRuntimeFiles } from "./runtime_files.ts";
@@ -30,7 +30,7 @@ globalThis.addEventListener("message", async (event) => {
   const { commandName, served, proxies, logFormat } = launch.message;
   Object.assign(caller, launch.message.caller);
   cacheProxyVariables(proxies);
-  setLogFormat(logFormat);
+  setUpLog(commandName, logFormat);
   try {
     await confineIfExposed(listWrittenFiles(served.address, { creates: true }));
     await launchWorker(launch, [...event.ports], confineToBus);

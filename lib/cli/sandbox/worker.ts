@@ -16,7 +16,7 @@ import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { declareLastingThread } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
-import { type LogFormat, setLogFormat } from "../output/log.ts";
+import { type LogFormat, setUpLog } from "../output/log.ts";
 
 /** Time between two checks that the directory of a confined worker is in place, in milliseconds. */
 const DIRECTORY_POLL_MS = 1000;
@@ -93,7 +93,7 @@ export function serveSandboxed<Settings, Ready = void>(
     Object.assign(caller, message.caller);
     if (socketCalls !== undefined) delegateSocketCalls(socketCalls);
     cacheProxyVariables(proxies);
-    setLogFormat(logFormat);
+    setUpLog(commandName, logFormat);
     const report = (report: SandboxReport<Ready>) => port.postMessage(report);
     const fail = (error: unknown) => report({ ended: reportFailure(commandName, error) });
     const onUncaught = (event: Event, error: unknown) => {

@@ -4,14 +4,16 @@
  *
  * @module
  */
-import { errorStack } from "./errors.ts";
+import { errorStack, getWarningLog } from "./errors.ts";
 
 /** Receives a message for the operator. */
 export type Log = (message: string) => void;
 
 /** The log of a program that has passed none. `reportError` would end a process of Deno, and Node lacks it. */
 export function logToConsole(message: string): void {
-  console.error(`ollie: ${message}`);
+  const log = getWarningLog();
+  if (log === undefined) console.error(`ollie: ${message}`);
+  else log(message);
 }
 
 /**

@@ -210,10 +210,22 @@ export function formatMissingPermission(kind: string, resource: string | undefin
   return `Deno does not let this program ${verb} ${resource}: ${remedy}${isUsableScope ? `=${scope}` : ""}`;
 }
 
-/** Reports a problem on the console, where the caller has no callback for it. */
+let warningLog: ((message: string) => void) | undefined;
+
+/** Sends the further warnings of this thread to a log, in place of the console. */
+export function redirectWarnings(log: (message: string) => void): void {
+  warningLog = log;
+}
+
+/** Returns the log that receives the warnings of this thread; `undefined` if the console does. */
+export function getWarningLog(): ((message: string) => void) | undefined {
+  return warningLog;
+}
+
+/** Reports a problem, where the caller has no callback for it. */
 export function warn({ message }: { readonly message: string }): void {
   try {
-    console.warn(message);
+    (warningLog ?? console.warn)(message);
   } catch {
     // WORKAROUND(Deno 2.9.6): Deno throws if standard error is a file on a full disk. The subscription or the worker
     // must continue.

@@ -1,7 +1,8 @@
 /** `--log json`: the log of a server as JSON. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { end, OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { needsLinux } from "../../../support/linux.ts";
+import { end, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Reads the next message, which is one line. */
@@ -64,3 +65,20 @@ Deno.test("a server that cannot start reports that in the format of --log, too",
   assert.deepEqual([level, program], ["error", "ollie serve9p"]);
   assert.match(message, /^cannot make the bus /);
 });
+
+for (const [subcommand, listen] of [["hub", "0"], ["serve9p", "tcp:127.0.0.1:0"]]) {
+  const name = `ollie ${subcommand} --log json writes a warning of its bus as an object`;
+  Deno.test(needsLinux("prlimit", name), async () => {
+    using directory = temporaryDirectory();
+    const bus = `sqlite:${directory.path}/bus.db`;
+    await succeed("pub", "--cron", "* * * * * *", "--tz", "UTC", "--key", "k", "-d", "x", bus, "t");
+    const args = [subcommand, "--log", "json", "--listen", listen, bus];
+    await using server = new Running(["sh", "-c", `trap '' XFSZ; exec "$@"`, "sh", ...OLLIE, ...args]);
+    while ((await next(server)).address === undefined);
+    // A limit on the size of files stands for a full disk.
+    assert.equal((await shell(`prlimit --pid ${server.pid} --fsize=1:`)).code, 0);
+    let entry;
+    do entry = await next(server); while (!`${entry.message}`.startsWith("delayed events wait: "));
+    assert.deepEqual([entry.level, entry.program], ["warning", `ollie ${subcommand}`]);
+  });
+}
