@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
+import { describeUnreadableEvent, OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
@@ -110,7 +110,7 @@ export class EventFiles {
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
       if (error instanceof NotRegularFileError && error.isDirectory) return "none";
       const reason = errorReason(error, this.#bus.path);
-      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#bus.name}: ${reason}`;
+      const message = describeUnreadableEvent(this.#bus.name, name, reason);
       if (isOutOfDescriptors(error)) throw wrapError(error, message);
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
@@ -174,7 +174,7 @@ export function* readPayloadChunks(bus: PinnedPath, id: string): Generator<Uint8
       yield chunk.subarray(0, bytes);
     }
   } catch (error) {
-    const message = `cannot read the event ${JSON.stringify(id)} in ${bus.name}: ${errorReason(error, bus.path)}`;
+    const message = describeUnreadableEvent(bus.name, id, errorReason(error, bus.path));
     throw new UnreadableEventError(message, { cause: error });
   }
 }

@@ -21,7 +21,7 @@ import {
   type WorkerStatus,
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic, prefixLocation } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
@@ -84,7 +84,9 @@ class HubApi {
 
   #checkStatus(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
-    const message = `${this.#transport.name}: ${formatHttpRefusal(response)}`;
+    const [{ name }, reason] = [this.#transport, formatHttpRefusal(response)];
+    // A response without a code may be the page of a proxy, which can name the hub's address.
+    const message = response.code === undefined ? `${name}: ${reason}` : prefixLocation(name, reason);
     if (response.partialRetry === undefined) throw new BusError(classifyHttpRefusal(response), message);
     const fields = new URLSearchParams(response.partialRetry);
     throw new PartialRetryError(message, Number(fields.get("retried")), fields.get("reason") ?? "");
@@ -99,7 +101,9 @@ class HubApi {
 export async function checkHubReady(transport: Transport): Promise<void> {
   // A ping reports a hub that cannot be reached.
   const response = await transport.request?.("GET", "readyz").catch(() => undefined);
-  if (response?.status === 503) throw new BusError("unavailable", formatHttpRefusal(response));
+  if (response?.status !== 503) return;
+  const privateReason = formatHttpRefusal(response);
+  throw new BusError("unavailable", { ...markPublic("its upstream hub is not ready"), privateReason });
 }
 
 /** Number of ids in a request. A hub limits the size of its body, and must answer before the timeout. */
@@ -214,7 +218,7 @@ export class HubGroups implements RawWorkGroups {
     }
     if (conflictReason === undefined) return count;
     const jobs = `${ids.length - count} of the jobs of the group ${group} (retried: ${count})`;
-    throw new PartialRetryError(`cannot retry ${jobs}: ${conflictReason}`, count, conflictReason);
+    throw new PartialRetryError(markPublic(`cannot retry ${jobs}: ${conflictReason}`), count, conflictReason);
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */

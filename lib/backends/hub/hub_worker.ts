@@ -10,7 +10,7 @@ import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { toSingleLine } from "../../platform/encoding/printable.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, locateText, prefixLocation } from "../../platform/errors/bus_error.ts";
 import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { splitText } from "../../protocols/hub/framing.ts";
@@ -162,8 +162,12 @@ export class HubWorker implements ClientObserver {
   #markJobsLost(): void {
     const reason = new BusError(
       "conflict",
-      `cannot answer a job of the group ${this.group}: the worker's connection to ${this.#client.name} has closed, ` +
-        "and the hub has returned the job to the group",
+      locateText(
+        this.#client.name,
+        (bus) =>
+          `cannot answer a job of the group ${this.group}: the worker's connection to ${bus} has closed, ` +
+          "and the hub has returned the job to the group",
+      ),
     );
     for (const job of [...this.#activeJobs.values(), ...this.#settlingJobs]) this.#markJobLost(job, reason);
   }
@@ -207,8 +211,8 @@ export class HubWorker implements ClientObserver {
     const job = this.#activeJobs.get(message.payload.job);
     if (job === undefined) return;
     if (message.type === "__cancelled") return job.abortController.abort(new JobCancelledError(job.id));
-    const reason = `${this.#client.name}: the job ${JSON.stringify(job.id)} is not this worker's any more`;
-    this.#markJobLost(job, new BusError("conflict", reason));
+    const reason = `the job ${JSON.stringify(job.id)} is not this worker's any more`;
+    this.#markJobLost(job, new BusError("conflict", prefixLocation(this.#client.name, reason)));
   }
 
   #receiveJob({ job: name, group, attempt, event }: HubPayload<"__job">, text: string): void {

@@ -9,7 +9,7 @@ import type { EventParts } from "../../core/event/event.ts";
 import { computeDeadline, isHeaders } from "../../core/event/headers.ts";
 import { typeAndIdToTopic } from "../../core/event/topic.ts";
 import { extractRawField, keepJsonText } from "../../platform/encoding/json.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, prefixLocation } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import {
   decodeEnvelopePayload,
@@ -67,9 +67,9 @@ export function toReceivedEvent(envelope: ReceivedEnvelope | undefined, text: st
   return envelope && tryOrUndefined(() => ({ type: "event", topic: typeAndIdToTopic(envelope), envelope, text }));
 }
 
-/** Returns the error that a hub has reported. */
+/** Returns the error that a hub has reported. The hub has written its reason for clients, so that is public. */
 export function toBusError(hub: string, { code, reason, refused }: HubPayload<"__error">): BusError {
-  return new BusError(code ?? (refused ? "refused" : "failed"), `${hub}: ${reason}`);
+  return new BusError(code ?? (refused ? "refused" : "failed"), prefixLocation(hub, reason));
 }
 
 /**

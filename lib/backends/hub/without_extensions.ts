@@ -8,7 +8,7 @@ import type { FieldName } from "../../core/bus/publish/fields.ts";
 import { removeTextMark } from "../../core/event/event.ts";
 import { eventNameToTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, locateText, prefixLocation, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { isControl, toRecord } from "../../protocols/hub/envelope.ts";
 import { formatBasicEnvelope } from "../../protocols/hub/basic.ts";
@@ -47,7 +47,7 @@ function formatMissingExtension(extension: string, remedy?: string): string {
 
 /** Returns the error for a request to a server without extensions, which answers none. */
 export function createRequestRefusal(server: string, type: ClientMessageType): BusError {
-  return new BusError("unsupported", `${server}: ${formatMissingExtension(REQUEST_EXTENSIONS[type] ?? type)}`);
+  return new BusError("unsupported", prefixLocation(server, formatMissingExtension(REQUEST_EXTENSIONS[type] ?? type)));
 }
 
 /** Returns why a client cannot subscribe to a filter; `undefined` if it can. */
@@ -69,7 +69,8 @@ export function findFilterRefusal(filter: string, isFromNow: boolean): string | 
 export function toBasicFrame(server: string, topic: string, envelope: string): string | RefusedEventError {
   const createRefusal = (extension: string) =>
     new RefusedEventError(
-      `cannot publish ${JSON.stringify(topic)} to ${server}: ${formatMissingExtension(extension)}`,
+      locateText(server, (bus) =>
+        `cannot publish ${JSON.stringify(topic)} to ${bus}: ${formatMissingExtension(extension)}`),
       {
         code: "unsupported",
       },

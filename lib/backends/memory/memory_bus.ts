@@ -17,7 +17,7 @@ import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
@@ -155,7 +155,10 @@ export class MemoryBus extends AbstractBus {
       const bytes = sql.readPragma("page_size") * (sql.readPragma("page_count") - sql.readPragma("freelist_count"));
       if (bytes <= this.#backlog.maxQueueBytes + EMPTY_LEDGER_BYTES) return published;
       const reason = `the delayed events would take more than ${this.#backlog.maxQueueBytes} bytes`;
-      throw new BusError("overloaded", `cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`);
+      throw new BusError(
+        "overloaded",
+        markPublic(`cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`),
+      );
     });
     this.#schedules.start();
     this.#schedules.wake();
@@ -210,8 +213,10 @@ export class MemoryBus extends AbstractBus {
       return this.#checkRetainedLimit(event);
     }
     throw new RefusedEventError(
-      `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
-        "clear some, use a directory, or raise maxQueueBytes",
+      markPublic(
+        `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
+          "clear some, use a directory, or raise maxQueueBytes",
+      ),
     );
   }
 
@@ -241,7 +246,10 @@ export class MemoryBus extends AbstractBus {
     if (from !== "now" && from !== "retained") {
       throw new BusError(
         "unsupported",
-        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory or a SQLite bus",
+        markPublic(
+          "a mem: bus keeps no events, so it has none to replay: " +
+            "subscribe from now, or use a directory or a SQLite bus",
+        ),
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
@@ -266,8 +274,10 @@ export class MemoryBus extends AbstractBus {
       const from = JSON.stringify(options.from);
       throw new BusError(
         "unsupported",
-        `cannot create the group ${group} with from: ${from}: a mem: bus stores no events; ` +
-          "leave that option out, or use a directory or a SQLite bus",
+        markPublic(
+          `cannot create the group ${group} with from: ${from}: a mem: bus stores no events; ` +
+            "leave that option out, or use a directory or a SQLite bus",
+        ),
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });

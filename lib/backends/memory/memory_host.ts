@@ -9,7 +9,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
-import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
 import { CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -99,7 +99,7 @@ export class MemoryHost implements GroupHost {
     if (this.#groups.size >= MAX_GROUPS) {
       throw new BusError(
         "conflict",
-        `cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`,
+        markPublic(`cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`),
       );
     }
     let database: GroupDatabase;
@@ -250,8 +250,10 @@ class GroupEvents implements BudgetedQueue {
     for (const id of this.#byId.keys()) this.delete(id);
     this.#deleteJobs();
     this.#unreportedLoss = new SlowConsumerError(
-      `this work group has lost its ${size} jobs: the bus dropped them at its memory limit for queued events; ` +
-        "add workers, or use a bus that stores events",
+      markPublic(
+        `this work group has lost its ${size} jobs: the bus dropped them at its memory limit for queued events; ` +
+          "add workers, or use a bus that stores events",
+      ),
     );
     this.#reportLoss();
   }

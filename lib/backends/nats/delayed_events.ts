@@ -27,7 +27,14 @@ import {
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
-import { BusError, RefusedEventError, toErrorCode, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import {
+  BusError,
+  locateText,
+  markPublic,
+  RefusedEventError,
+  toErrorCode,
+  toUnacknowledgedError,
+} from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
@@ -115,7 +122,10 @@ export class NatsDelayedEvents implements DelayedEvents {
     if (!this.isSupported) {
       const { address, info } = this.#busStream.connection;
       throw new RefusedEventError(
-        `cannot ${action}: ${address} runs NATS ${info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`,
+        locateText(
+          address,
+          (bus) => `cannot ${action}: ${bus} runs NATS ${info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`,
+        ),
         { code: "unsupported" },
       );
     }
@@ -225,16 +235,22 @@ export class NatsDelayedEvents implements DelayedEvents {
       4 * prefix.length + 2 * new TextEncoder().encode(subject).length;
     if (maxBytes > 0 && payload.length + headerBytes > maxBytes) {
       throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the stream's max_msg_size of ` +
-          `${maxBytes} bytes; shorten it, or raise that limit`,
+        markPublic(
+          `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the stream's max_msg_size of ` +
+            `${maxBytes} bytes; shorten it, or raise that limit`,
+        ),
       );
     }
     // Neither the due event nor a read of its schedule may close the link of a leaf node.
     const fittingBytes = Math.floor(side.stream.connection.maxPayload * (side.stream.isRemote ? FETCHABLE_SHARE : 1));
     if (payload.length + headerBytes > fittingBytes) {
       throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the ${fittingBytes} bytes that ` +
-          "the server's max_payload leaves for a schedule; shorten it, or raise that limit",
+        markPublic(
+          `cannot publish ${
+            JSON.stringify(topic)
+          } later: with its headers, it exceeds the ${fittingBytes} bytes that ` +
+            "the server's max_payload leaves for a schedule; shorten it, or raise that limit",
+        ),
       );
     }
     const copy = isRetained(headers) ? await this.#retained.locateCopy(topic) : undefined;
@@ -341,7 +357,7 @@ export class NatsDelayedEvents implements DelayedEvents {
       if (realTime.now() - startedAt < remainingMs) return true;
       throw new BusError(
         "unknown-outcome",
-        `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,
+        markPublic(`cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`),
       );
     });
   }

@@ -11,7 +11,7 @@
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import { formatTime } from "../../platform/time/clock.ts";
 import type { Purges } from "./stream/purges.ts";
 
@@ -58,7 +58,7 @@ export function parseEventId(id: string): EventIdParts {
   if (digits === undefined) {
     throw new BusError(
       "invalid",
-      `${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`,
+      markPublic(`${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`),
     );
   }
   return { sequence: Number(digits), streamId };

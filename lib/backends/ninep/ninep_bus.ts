@@ -26,7 +26,7 @@ import { correctCharset } from "../../core/event/charset.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
-import { BusError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
 import { parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { toBusError } from "../../protocols/ninep/bus_error.ts";
 import { NinepError, ServerEndingError } from "../../protocols/ninep/error.ts";
@@ -167,8 +167,10 @@ export class NinepBus extends AbstractBus {
     if (unsupportedFilter !== undefined) {
       throw new BusError(
         "invalid",
-        `the filter ${JSON.stringify(unsupportedFilter)} cannot be sent to a 9P server: ` +
-          "white space separates filters there, and words such as after= and since= begin options",
+        markPublic(
+          `the filter ${JSON.stringify(unsupportedFilter)} cannot be sent to a 9P server: ` +
+            "white space separates filters there, and words such as after= and since= begin options",
+        ),
       );
     }
     const subscription = new NinepSubscription({
@@ -189,8 +191,10 @@ export class NinepBus extends AbstractBus {
   protected override workOn(group: string): never {
     throw new BusError(
       "unsupported",
-      `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
-        `or read the file work/${group}`,
+      markPublic(
+        `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
+          `or read the file work/${group}`,
+      ),
     );
   }
 

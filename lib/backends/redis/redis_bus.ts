@@ -19,7 +19,7 @@ import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.t
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, locateText } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { LiveSubscriptions } from "./channels/live_source.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
@@ -185,7 +185,8 @@ export class RedisBus extends AbstractBus {
    */
   protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     if (this.#stream === undefined && (options.from ?? "now") !== "now") {
-      throw new BusError("unsupported", `cannot replay events: ${formatMissingStream(this.#capabilities)}`);
+      const format = (bus: string) => `cannot replay events: ${formatMissingStream(this.#capabilities, bus)}`;
+      throw new BusError("unsupported", locateText(this.#address.redacted, format));
     }
     return this.#stream === undefined
       ? this.#channels.subscribe(filters, options)

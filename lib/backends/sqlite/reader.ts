@@ -7,7 +7,7 @@
 import type { CatalogEntry } from "../../core/bus/catalog.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
-import { UnreadableEventError } from "../../core/event/errors.ts";
+import { describeUnreadableEvent, UnreadableEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { hasPassed, isExpired } from "../../core/event/headers.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
@@ -61,7 +61,7 @@ export class DatabaseReader implements TableReader {
       if (isLocked(cause)) return "later";
       this.#connection.stopWritesIfCorrupt(cause);
       const event = { id: row.id, time: DATABASE_ID_FORMAT.parseTime(row.id), topic: row.topic ?? "" };
-      const message = `cannot read the event ${JSON.stringify(row.id)} in ${this.name}: ${describeError(cause)}`;
+      const message = describeUnreadableEvent(this.name, row.id, describeError(cause));
       throw new UnreadableEventError(message, { cause, event });
     }
   };

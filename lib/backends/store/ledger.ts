@@ -16,7 +16,7 @@ import { type KeyQuota, KeyQuotaError, roundKeyExpiry } from "../../core/bus/pub
 import { checkPublish, checkRetryAge, DEFAULT_KEY_FOR_MS, resolveOverdue } from "../../core/bus/publish/options.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
 import { formatMetadata } from "./event_table.ts";
@@ -157,7 +157,10 @@ export class Ledger {
     const { topic, key, keyQuota, schedule, replaces, advance } = event;
     if (schedule !== undefined) return this.#addSchedule(event, schedule);
     if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
-      throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`);
+      throw new BusError(
+        "conflict",
+        markPublic(`cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`),
+      );
     }
     if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
     if (key === undefined || replaces !== undefined) return append();

@@ -6,7 +6,7 @@
  */
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
 import { PRODUCER_MEMORY_MS } from "../../core/bus/publish/options.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../platform/time/clock.ts";
 
@@ -56,8 +56,10 @@ export class Producers {
     if (sequence >= oldest) return receipts.get(sequence);
     throw new BusError(
       "conflict",
-      `cannot publish event ${sequence} of a producer: it has declared its events before ${oldest} finished; ` +
-        "use a new producer id when its sequence numbers restart",
+      markPublic(
+        `cannot publish event ${sequence} of a producer: it has declared its events before ${oldest} finished; ` +
+          "use a new producer id when its sequence numbers restart",
+      ),
     );
   }
 

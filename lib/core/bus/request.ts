@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
 import { addTtlHeader, readTtlMs } from "../event/headers.ts";
@@ -41,7 +41,7 @@ export class RequestError extends BusError {
    * @param isTimeout whether there was no answer in time
    */
   constructor(message: string, isTimeout = false) {
-    super(isTimeout ? "timeout" : "failed", message);
+    super(isTimeout ? "timeout" : "failed", markPublic(message));
     this.isTimeout = isTimeout;
   }
 }
@@ -88,7 +88,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     });
     response = (await replies.next()).value;
     if (response === undefined) {
-      throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
+      throw new BusError("closed", markPublic(`no answer to the request ${JSON.stringify(topic)}: the bus is closed`));
     }
   };
   // The timeout also covers publishing, which blocks while the server is unreachable.

@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
+import {
+  BusError,
+  type ErrorText,
+  locateText,
+  prefixLocation,
+  type PublicText,
+} from "../../platform/errors/bus_error.ts";
 import type { EventHead, EventKey } from "./event.ts";
 import { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
@@ -19,10 +25,15 @@ export class UnreadableEventError extends BusError {
    *
    * @param options the event, if it is known, and the cause
    */
-  constructor(message: string, options: ErrorOptions & { readonly event?: EventHead | undefined } = {}) {
+  constructor(message: ErrorText, options: ErrorOptions & { readonly event?: EventHead | undefined } = {}) {
     super("unreadable", message, options);
     this.event = options.event;
   }
+}
+
+/** Returns the message for an event that a store cannot read. The reason may name a file, so it is private. */
+export function describeUnreadableEvent(busName: string, id: string, privateReason: string): PublicText {
+  return { ...locateText(busName, (bus) => `cannot read the event ${JSON.stringify(id)} in ${bus}`), privateReason };
 }
 
 /**
@@ -44,8 +55,12 @@ export class OversizedEventError extends UnreadableEventError {
    */
   constructor(busName: string, event: EventHead, bytes: number) {
     super(
-      `cannot read the event ${JSON.stringify(event.id)} in ${busName}: its payload has ${bytes} bytes, and ` +
-        `${MAX_PAYLOAD_BYTES} are allowed; where the bus is a directory, ollie sub -f raw prints it`,
+      locateText(
+        busName,
+        (bus) =>
+          `cannot read the event ${JSON.stringify(event.id)} in ${bus}: its payload has ${bytes} bytes, and ` +
+          `${MAX_PAYLOAD_BYTES} are allowed; where the bus is a directory, ollie sub -f raw prints it`,
+      ),
       { event },
     );
     this.event = event;
@@ -66,23 +81,26 @@ export class GapError extends BusError {
   readonly until: EventKey;
   /** The topics of the removed events; `undefined` if the bus does not know them. */
   readonly topics: readonly string[] | undefined;
+  /** The cause, if it is not the removal of events. It names no location, since the clients of a server read it. */
+  readonly reason: string | undefined;
 
   /**
    * Creates the error for a gap.
    *
    * @param busName the bus, with which the message begins
-   * @param gap the event before the gap, the last removed one, and the topics
+   * @param gap the event before the gap, the last removed one, the topics, and the reason
    */
   constructor(
     busName: string,
-    { after, until, topics }: Pick<GapError, "after" | "until"> & Partial<Pick<GapError, "topics">>,
+    { after, until, topics, reason }: Pick<GapError, "after" | "until"> & Partial<Pick<GapError, "topics" | "reason">>,
   ) {
     const since = after === undefined ? "" : ` after ${JSON.stringify(after)} and`;
     // A hub does not name an event that its client may not read.
     const last = until.id === "" ? until.time : JSON.stringify(until.id);
-    super("gap", `${busName}: events${since} up to ${last} were removed before they were read`);
+    super("gap", prefixLocation(busName, reason ?? `events${since} up to ${last} were removed before they were read`));
     this.after = after;
     this.until = until;
     this.topics = topics;
+    this.reason = reason;
   }
 }

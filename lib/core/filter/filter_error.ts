@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { markPublic, type PublicText } from "../../platform/errors/bus_error.ts";
 
 /** The error for an invalid filter. The message names the filter and the remedy. */
 export class FilterError extends Error {
@@ -13,4 +14,9 @@ export class FilterError extends Error {
   readonly code = "invalid";
   /** Whether a retry can help. */
   readonly retryable = false;
+
+  /** The message for the clients of a server. It is about their own input. */
+  get publicText(): PublicText {
+    return markPublic(this.message);
+  }
 }

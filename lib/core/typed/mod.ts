@@ -31,4 +31,11 @@ export { JobCancelledError, type RetryOptions } from "../work/job.ts";
 export type { Attempt, GroupSettings, GroupStatus, JobDetails, JobState, JobStatus } from "../work/work.ts";
 export type { OpenJobState, Rate, RetryJobsOptions, WorkerSettings, WorkerStatus } from "../work/work.ts";
 export type { WorkGroups, WorkOrder } from "../work/work.ts";
-export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+export {
+  BusError,
+  type ErrorCode,
+  type ErrorText,
+  type PublicText,
+  RefusedEventError,
+  SlowConsumerError,
+} from "../../platform/errors/bus_error.ts";

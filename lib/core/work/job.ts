@@ -4,7 +4,7 @@
  * @module
  */
 import { copyString } from "../../platform/encoding/bytes.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { type EventParts, RawEvent } from "../event/event.ts";
 
@@ -107,7 +107,7 @@ export class JobCancelledError extends BusError {
    * @param id id of the job's event
    */
   constructor(id: string) {
-    super("closed", `the job ${JSON.stringify(id)} was cancelled`);
+    super("closed", markPublic(`the job ${JSON.stringify(id)} was cancelled`));
   }
 }
 
@@ -337,7 +337,9 @@ export class RawJob extends RawEvent {
       if (this.#answered.answer.type === answer.type) return this.#answered.recorded;
       const reason = `its answer was "${this.#answered.answer.type}"`;
       const id = JSON.stringify(this.id);
-      return Promise.reject(new BusError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`));
+      return Promise.reject(
+        new BusError("conflict", markPublic(`cannot answer the job ${id} with "${answer.type}": ${reason}`)),
+      );
     }
     realTime.clearTimeout(this.#logTimer);
     this.#logTimer = undefined;

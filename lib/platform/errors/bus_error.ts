@@ -5,6 +5,47 @@
  */
 import { isError, isOutOfDescriptors } from "../runtime/errors.ts";
 
+/** The message of an error that a server may send to its clients. */
+export interface PublicText {
+  /** The path or address of the bus. Clients do not receive it. */
+  readonly location?: string | undefined;
+  /** The end of the message, such as the text of a foreign error. Clients do not receive it. */
+  readonly privateReason?: string | undefined;
+  /** Formats the message. A server passes no location when it formats the message for a client. */
+  readonly format: (location?: string) => string;
+}
+
+/** The message of an error. A server writes a plain string only to its log, since it may name a path or an address. */
+export type ErrorText = string | PublicText;
+
+/** Marks a message that clients may read. It must contain no location of a bus, and no text of a foreign error. */
+export function markPublic(message: string): PublicText {
+  return { format: () => message };
+}
+
+/** Returns a message that clients may read, with "the bus" in place of its location. */
+export function locateText(location: string, format: (bus: string) => string): PublicText {
+  return { location, format: (bus = "the bus") => format(bus) };
+}
+
+/** Returns the message `LOCATION: REASON`, of which clients may read the reason. */
+export function prefixLocation(location: string, reason: string): PublicText {
+  return { location, format: (bus) => bus === undefined ? reason : `${bus}: ${reason}` };
+}
+
+/** Returns a new message around that of an error. It is public only if the error's message is wholly public. */
+export function rewordError(error: Error, format: (message: string) => string): ErrorText {
+  const text = error instanceof BusError ? error.publicText : undefined;
+  if (text === undefined || text.privateReason !== undefined) return format(error.message);
+  return { location: text.location, format: (bus) => format(text.format(bus)) };
+}
+
+function formatWholeText(text: ErrorText): string {
+  if (typeof text === "string") return text;
+  const message = text.format(text.location);
+  return text.privateReason === undefined ? message : `${message}: ${text.privateReason}`;
+}
+
 /**
  * The error of a bus that has failed, or does not support a request. A program reads `code`; the message is for a
  * person.
@@ -14,15 +55,22 @@ export class BusError extends Error {
   override name = "BusError";
   /** The kind of failure. */
   readonly code: ErrorCode;
+  readonly #text: ErrorText;
 
   /**
    * Creates an error.
    *
    * @param message a sentence with the reason and the remedy
    */
-  constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
+  constructor(code: ErrorCode, message: ErrorText, options?: ErrorOptions) {
+    super(formatWholeText(message), options);
     this.code = code;
+    this.#text = message;
+  }
+
+  /** The message for the clients of a server; `undefined` if they receive only a general sentence for the code. */
+  get publicText(): PublicText | undefined {
+    return typeof this.#text === "string" ? undefined : this.#text;
   }
 
   /** Whether the same call may succeed later, with no change by the caller or an operator. */
@@ -37,7 +85,7 @@ export class RefusedEventError extends BusError {
   override name = "RefusedEventError";
 
   /** Creates an error with the code `refused`, or with a more exact one, such as `forbidden`. */
-  constructor(message: string, options?: ErrorOptions & { readonly code?: ErrorCode | undefined }) {
+  constructor(message: ErrorText, options?: ErrorOptions & { readonly code?: ErrorCode | undefined }) {
     super(options?.code ?? "refused", message, options);
   }
 }
@@ -45,11 +93,11 @@ export class RefusedEventError extends BusError {
 /**
  * Refuses to publish an event.
  *
- * @param reason the reason and the remedy
+ * @param reason the reason and the remedy, which the clients of a server may read
  * @throws {RefusedEventError} Always.
  */
 export function refuseEvent(topic: string, reason: string, code: ErrorCode = "invalid"): never {
-  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code });
+  throw new RefusedEventError(markPublic(`cannot publish ${JSON.stringify(topic)}: ${reason}`), { code });
 }
 
 /**
@@ -59,7 +107,8 @@ export function refuseEvent(topic: string, reason: string, code: ErrorCode = "in
  */
 export function toUnacknowledgedError(cause: Error): BusError {
   if (cause instanceof BusError && cause.code === "unknown-outcome") return cause;
-  return new BusError("unknown-outcome", `${cause.message}; the event may or may not be stored`, { cause });
+  const text = rewordError(cause, (message) => `${message}; the event may or may not be stored`);
+  return new BusError("unknown-outcome", text, { cause });
 }
 
 /**
@@ -71,7 +120,7 @@ export class SlowConsumerError extends BusError {
   override name = "SlowConsumerError";
 
   /** Creates an error with the code `overloaded`. */
-  constructor(message: string, options?: ErrorOptions) {
+  constructor(message: ErrorText, options?: ErrorOptions) {
     super("overloaded", message, options);
   }
 }
@@ -154,7 +203,7 @@ export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): Err
 }
 
 /** Returns an error with a message for the user, and with the code of its cause. */
-export function wrapError(cause: unknown, message: string): BusError {
+export function wrapError(cause: unknown, message: ErrorText): BusError {
   return new BusError(toErrorCode(cause), message, { cause });
 }
 

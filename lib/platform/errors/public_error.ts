@@ -3,44 +3,67 @@
  *
  * @module
  */
-import { errorReason } from "../runtime/errors.ts";
-import { BusError } from "./bus_error.ts";
+import { type Log, logToConsole } from "../runtime/callbacks.ts";
+import { errorMessage, hasCode, listCauses } from "../runtime/errors.ts";
+import { throttleLog } from "../runtime/throttle_log.ts";
+import { type BusError, type ErrorCode, toErrorCode } from "./bus_error.ts";
+
+/** The text for an error whose message is not marked as public. */
+const GENERAL_SENTENCES: Readonly<Record<ErrorCode, string>> = {
+  "invalid": "the bus has refused the request as invalid",
+  "unsupported": "the bus does not support the request",
+  "forbidden": "the bus has denied access",
+  "not-found": "the bus, or a part of it, does not exist",
+  "conflict": "the request conflicts with the state of the bus",
+  "refused": "the bus has refused the event",
+  "gap": "events may have been missed",
+  "unreadable": "cannot read a stored event",
+  "overloaded": "the bus is overloaded",
+  "unavailable": "the bus is unavailable",
+  "timeout": "the bus has not answered in time",
+  "unknown-outcome": "the bus has not confirmed the request, which may or may not have taken effect",
+  "closed": "the bus was closed",
+  "failed": "the bus has failed",
+};
+
+/** The errors of the system that clients may know. The system's own messages have paths. */
+const SYSTEM_REASONS = {
+  ENOSPC: "no space left on device",
+  EDQUOT: "disk quota exceeded",
+  EROFS: "read-only file system",
+  EACCES: "permission denied",
+  EMFILE: "too many open files",
+} as const;
+
+/** A client can repeat a failing request, and must not fill the log that way. */
+const throttledLogs = new WeakMap<Log, ReturnType<typeof throttleLog>>();
 
 /**
- * A text in quotes as the first group, or a location: a URL, an address of 9P, a host with its port, or a path. A path
- * may have spaces, so it takes the rest of its clause.
- */
-const LOCATION_PATTERN = new RegExp(
-  [
-    /("(?:[^"\\]|\\.)*")/,
-    /(?<=^|[\s('=])(?:(?:redis\+)?unix:|dir:|\.{1,2}|[a-z]:(?=\\))?[/\\].*?(?=[:;] |$)/,
-    /(?<=^|[\s('=])sqlite:.*?(?=[:;] |$)/,
-    /(?<=^|[\s('=])(?:[a-z+]+:\/\/|unix:|tcp:)\S+?(?=[):;,]*(?: |$))/,
-    /(?<=^|[\s('=])(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?=[):;,]*(?: |$))/,
-  ].map(({ source }) => source).join("|"),
-  "gis",
-);
-
-/**
- * Describes an error for a client. The first location in its message becomes "the bus", and a clause with a further one
- * ends the text. Locations are found by their form, so a new error or another spelling of a path needs no care. Text in
- * quotes stays: it is a topic, an id, or the client's own input.
+ * Describes an error for a client. An error without a `publicText` becomes a general sentence for its code, so a new
+ * error cannot disclose a location.
+ *
+ * @param log receives the whole message if the client does not, at most once a minute
  *
  * @example
  * ```ts
+ * import { BusError, locateText } from "./bus_error.ts";
  * import { formatPublicError } from "./public_error.ts";
  * import assert from "node:assert/strict";
  *
- * const error = new Error("cannot publish to /srv/my bus: the disk is full; prune /srv/my bus/events");
- * assert.equal(formatPublicError(error), "cannot publish to the bus: the disk is full");
+ * const error = new BusError("refused", locateText("/srv/bus", (bus) => `${bus} takes no binary payloads`));
+ * assert.equal(error.message, "/srv/bus takes no binary payloads");
+ * assert.equal(formatPublicError(error), "the bus takes no binary payloads");
  * ```
  */
-export function formatPublicError(error: unknown): string {
-  // The system quotes its paths. A list of processes has their command lines.
-  const [message] = (error instanceof BusError ? error.message : errorReason(error)).split(/; [^;]*\n {2}process /);
-  const [first, second] = message.matchAll(LOCATION_PATTERN).filter(([, quoted]) => quoted === undefined);
-  if (first === undefined) return message;
-  const rest = message.slice(first.index + first[0].length, second?.index);
-  const publicRest = second === undefined ? rest : rest.slice(0, Math.max(0, rest.search(/[:;] (?!.*[:;] )/s)));
-  return `${message.slice(0, first.index)}the bus${publicRest}`.replace(/^the bus: /, "");
+export function formatPublicError(error: unknown, log: Log = logToConsole): string {
+  // The errors for topics, filters and envelopes have this property, too.
+  const { publicText }: Partial<BusError> = Object(error);
+  if (publicText !== undefined && publicText.privateReason === undefined) return publicText.format();
+  const logThrottled = throttledLogs.get(log) ?? throttleLog(log);
+  throttledLogs.set(log, logThrottled);
+  logThrottled(errorMessage(error), errorMessage(error));
+  const summary = publicText?.format() ?? GENERAL_SENTENCES[toErrorCode(error)];
+  const causes = listCauses(error);
+  const [, reason] = Object.entries(SYSTEM_REASONS).find(([code]) => causes.some((one) => hasCode(one, code))) ?? [];
+  return reason === undefined ? `${summary}; the operator's log has the reason` : `${summary}: ${reason}`;
 }

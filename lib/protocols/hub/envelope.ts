@@ -32,7 +32,7 @@ import {
   parsePlainJson,
   stringifyJson,
 } from "../../platform/encoding/json.ts";
-import type { ErrorCode } from "../../platform/errors/bus_error.ts";
+import { type ErrorCode, markPublic, type PublicText } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 
 /** A parsed envelope. */
@@ -91,6 +91,11 @@ export class EnvelopeError extends Error {
     this.topic = options.topic;
     this.ref = options.ref;
     this.code = options.code ?? "invalid";
+  }
+
+  /** The message for the clients of a server. It is about their own input. */
+  get publicText(): PublicText {
+    return markPublic(this.message);
   }
 }
 

@@ -7,6 +7,7 @@
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
 import { BusError, ERROR_CODES } from "../../platform/errors/bus_error.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 
 /** Reason codes, by their names in the standard. */
@@ -72,12 +73,13 @@ export function toConnectReturnCode(reason: number): number {
 /**
  * Converts an error to the one that the client receives.
  *
+ * @param log receives the message of an error that the client may not read
  * @returns `undefined` if the error does not concern the client, such as that its connection has closed
  */
-export function toMqttError(error: unknown): MqttError | undefined {
+export function toMqttError(error: unknown, log: Log): MqttError | undefined {
   if (error instanceof MqttError) return error;
   if (error instanceof TopicError) return new MqttError(Reason.topicNameInvalid, error.message);
   if (error instanceof FilterError) return new MqttError(Reason.topicFilterInvalid, error.message);
-  if (error instanceof BusError) return new MqttError(Reason[ERROR_CODES[error.code].mqtt], formatPublicError(error));
-  return undefined;
+  if (!(error instanceof BusError)) return undefined;
+  return new MqttError(Reason[ERROR_CODES[error.code].mqtt], formatPublicError(error, log));
 }

@@ -8,7 +8,14 @@ import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
 import { tryDecodeText } from "../../platform/encoding/bytes.ts";
-import { BusError, ERROR_CODES, RefusedEventError, toErrorCode } from "../../platform/errors/bus_error.ts";
+import {
+  BusError,
+  ERROR_CODES,
+  prefixLocation,
+  RefusedEventError,
+  toErrorCode,
+} from "../../platform/errors/bus_error.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { formatCauseChain, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -40,22 +47,23 @@ export function decodeClientText(bytes: Uint8Array, label: string): string {
 /**
  * Maps an error of a bus to an error of 9P.
  *
+ * @param log receives the message of an error that the client may not read
  * @returns the error of 9P; a fault that is not an error of a bus is returned as it is
  */
-export function toNinepError(error: unknown): unknown {
+export function toNinepError(error: unknown, log?: Log): unknown {
   if (error instanceof TopicError || error instanceof FilterError) {
     return new NinepError(error.message, Errno.EINVAL, { cause: error });
   }
   if (error instanceof UnreadableEventError || error instanceof RefusedEventError) {
     const prefix = error instanceof RefusedEventError ? REFUSED_PREFIX : UNREADABLE_PREFIX;
-    return new NinepError(`${prefix}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+    return new NinepError(`${prefix}${formatPublicError(error, log)}`, Errno[ERROR_CODES[error.code].errno], {
       cause: error,
     });
   }
   if (error instanceof GapError) return gapToNinepError(error);
   if (!(error instanceof BusError)) return error;
   const prefix = error.code === "unknown-outcome" ? UNKNOWN_OUTCOME_PREFIX : "";
-  return new NinepError(`${prefix}${formatPublicError(error)}`, toErrno(error), { cause: error });
+  return new NinepError(`${prefix}${formatPublicError(error, log)}`, toErrno(error), { cause: error });
 }
 
 /** Returns the number for a failure of a bus. A program can act on those of a directory's file system. */
@@ -76,7 +84,7 @@ function toErrno(error: BusError): number {
 export function gapToNinepError(gap: GapError, position?: Position): NinepError {
   const { after, until: { id, time } } = gap;
   // A client can make the usual message from the other members.
-  const message = gap.message.endsWith(new GapError("", gap).message) ? undefined : formatPublicError(gap);
+  const message = gap.reason;
   const json = JSON.stringify({ after, until: id, time, position, message });
   return new NinepError(`${GAP_PREFIX}${json}`, Errno.EPIPE, { cause: gap });
 }
@@ -99,8 +107,8 @@ export function parseGap(
     const gap = new GapError(address, {
       after: typeof after === "string" ? after : undefined,
       until: { id: until, time },
+      reason: typeof message === "string" ? message : undefined,
     });
-    if (typeof message === "string") gap.message = `${address}: ${message}`;
     return { gap, position: typeof position === "string" ? position : undefined };
   } catch {
     return undefined;
@@ -113,14 +121,16 @@ export function toBusError(error: unknown, address: string): unknown {
   const gap = parseGap(error.message, address)?.gap;
   if (gap !== undefined) return gap;
   if (error.message.startsWith(REFUSED_PREFIX)) {
-    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED_PREFIX.length)}`, {
+    return new RefusedEventError(prefixLocation(address, error.message.slice(REFUSED_PREFIX.length)), {
       code: error.code,
       cause: error,
     });
   }
   if (error.message.startsWith(UNREADABLE_PREFIX)) {
-    return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE_PREFIX.length)}`, { cause: error });
+    return new UnreadableEventError(prefixLocation(address, error.message.slice(UNREADABLE_PREFIX.length)), {
+      cause: error,
+    });
   }
   const code = error.message.startsWith(UNKNOWN_OUTCOME_PREFIX) ? "unknown-outcome" : toErrorCode(error);
-  return new BusError(code, `${address}: ${error.message}`, { cause: error });
+  return new BusError(code, prefixLocation(address, error.message), { cause: error });
 }

@@ -134,7 +134,7 @@ export function toHttpError(error: Error, log: (message: string) => void): HttpE
   if (error instanceof BusError) {
     const fields = error instanceof PartialRetryError && { retried: String(error.retriedCount), reason: error.reason };
     const headers = fields ? { [PARTIAL_RETRY_HEADER]: String(new URLSearchParams(fields)) } : undefined;
-    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), headers, { cause: error });
+    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error, log), headers, { cause: error });
   }
   log(`internal error: ${errorStack(error)}`);
   return new HttpError(500, "internal error");

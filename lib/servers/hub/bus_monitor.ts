@@ -9,7 +9,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { unrefTimer } from "../../platform/async/timers.ts";
-import { BusError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode, markPublic, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
@@ -53,6 +53,8 @@ export class BusMonitor {
   #hasPublishFailed = false;
   #timer: Timer | undefined;
   #isClosed = false;
+  /** The reason that the log has for the start of the outage. */
+  #loggedReason: string | undefined;
 
   constructor(bus: RawBus, { log, publishTimeoutMs = PUBLISH_TIMEOUT_MS }: HubOptions) {
     this.#bus = bus;
@@ -73,8 +75,9 @@ export class BusMonitor {
 
   #describeFailure(check: Check): string | undefined {
     if (!this.#failures.has(check)) return undefined;
-    const reason = formatPublicError(this.#failures.get(check));
-    return `the hub is not ready: ${reason.replace(/^the hub is/, "its upstream hub is")}`;
+    const error = this.#failures.get(check);
+    const log = errorMessage(error) === this.#loggedReason ? () => {} : this.#log;
+    return `the hub is not ready: ${formatPublicError(error, log)}`;
   }
 
   /** Whether the hub's subscription has failed, and the hub has yet to subscribe again. */
@@ -94,7 +97,10 @@ export class BusMonitor {
   /** Records a failed check. Logs it if the hub was ready. */
   recordFailure(check: Check, error: unknown): void {
     if (this.#isClosed) return;
-    if (this.#failures.size === 0) this.#log?.(`not ready: ${errorMessage(error)}`);
+    if (this.#failures.size === 0) {
+      this.#loggedReason = errorMessage(error);
+      this.#log?.(`not ready: ${this.#loggedReason}`);
+    }
     this.#failures.set(check, error);
   }
 
@@ -139,7 +145,7 @@ export class BusMonitor {
     if (!this.#deadlines.has("ping")) this.#ping();
     for (const [probe, deadline] of this.#deadlines) {
       if (deadline !== this.#ticks) continue;
-      this.recordFailure(probe, new BusError("unavailable", "the bus does not answer"));
+      this.recordFailure(probe, new BusError("unavailable", markPublic("the bus does not answer")));
       this.#firstPing.resolve();
     }
     for (const batch of this.#inFlight) {
@@ -174,5 +180,7 @@ export class BusMonitor {
 }
 
 function createErrors(events: readonly BatchEvent[], code: ErrorCode, reason: string): BusError[] {
-  return events.map(({ topic }) => new BusError(code, `cannot publish ${JSON.stringify(topic)}: ${reason}`));
+  return events.map(({ topic }) =>
+    new BusError(code, markPublic(`cannot publish ${JSON.stringify(topic)}: ${reason}`))
+  );
 }

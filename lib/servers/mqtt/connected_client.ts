@@ -33,6 +33,8 @@ export interface ClientHost {
   readonly inbound: { bytes: number; readonly maxBytes: number; readonly onFull: () => void };
   /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
+  /** Receives messages for the operator. */
+  readonly log: (message: string) => void;
   /** Receives a kind of error, and a sentence about a fault of the server. */
   readonly warn: (kind: string, message: string) => void;
   /** Receives a client and a kind of error, and a sentence about missed events. MQTT cannot report them to the client. */

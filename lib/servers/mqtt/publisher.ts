@@ -18,7 +18,7 @@ import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
 import { LimitError } from "../auth/usage.ts";
 import type { Capabilities } from "./capabilities.ts";
-import type { ConnectedClient } from "./connected_client.ts";
+import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import type { IncomingPublish } from "./packet_stream.ts";
 
 /**
@@ -54,8 +54,8 @@ function detachFromPacket(payload: Message["payload"]): Uint8Array | string {
 }
 
 /** Converts an error to the one that the client receives, as {@linkcode toMqttError} does. */
-export function toRefusal(error: unknown): MqttError | undefined {
-  return error instanceof LimitError ? new MqttError(Reason.quotaExceeded, error.message) : toMqttError(error);
+export function toRefusal(error: unknown, { log }: ClientHost): MqttError | undefined {
+  return error instanceof LimitError ? new MqttError(Reason.quotaExceeded, error.message) : toMqttError(error, log);
 }
 
 /** Publishes for one client. */
@@ -146,7 +146,7 @@ export class MqttPublisher {
     visitor.record.recordDropped();
     const client = `the client ${JSON.stringify(id)}${visitor.name === undefined ? "" : ` of ${visitor.name}`}`;
     const line = `dropped a message on ${JSON.stringify(topic.slice(0, 200))} from ${client}: ${error.message}`;
-    host.logDroppedMessage(`${client} ${toRefusal(error)?.reason}`, toPrintable(line));
+    host.logDroppedMessage(`${client} ${toRefusal(error, host)?.reason}`, toPrintable(line));
   }
 
   /** @param packetId the identifier of a message with quality of service 2 */
@@ -220,7 +220,7 @@ export class MqttPublisher {
       await publishing;
     } catch (error) {
       session.awaitingPubrel.delete(messageId);
-      const refusal = toRefusal(error);
+      const refusal = toRefusal(error, this.#client.host);
       // Throwing closes the connection. After a fault that may pass, the client must reconnect and send the message
       // again. Only version 5 can report some of these faults instead.
       const canReportError = packets.dialect.protocolVersion === 5 && qos > 0;

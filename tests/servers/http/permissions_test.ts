@@ -1,6 +1,7 @@
 /** The rules for a token that all servers over HTTP share. The table of permissions has those of open responses. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
 import { GapError, UnreadableEventError } from "../../../lib/core/event/errors.ts";
 import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
 import { Access, ClientLimiter, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
@@ -21,7 +22,9 @@ const tokens = await Tokens.parse(`
 const LAST = { id: "hidden-id", time: "2030-01-01T00:00:00Z" };
 const createGap = (topics?: string[]) => new GapError("bus", { after: undefined, until: LAST, topics });
 const createUnreadable = (topic?: string) =>
-  new UnreadableEventError("cannot read hidden-id", { event: topic === undefined ? undefined : { ...LAST, topic } });
+  new UnreadableEventError(markPublic("cannot read hidden-id"), {
+    event: topic === undefined ? undefined : { ...LAST, topic },
+  });
 
 for (
   const [loss, error, report] of [

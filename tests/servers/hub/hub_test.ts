@@ -1,6 +1,7 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
 import { AbstractBus, MemoryBus, type RawEvent, type RawSubscription, SqliteBus } from "../../../lib/backends/mod.ts";
+import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
 import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -257,7 +258,7 @@ Deno.test("publishers get an error for each event that the bus refuses, and stay
   const socket = new HeldSocket();
   hub.addConnection(socket);
   socket.subscribe("n");
-  bus.refusal = new BusError("failed", "the disk is full");
+  bus.refusal = new BusError("failed", markPublic("the disk is full"));
   // Together, these events exceed the hub's limit for events that it has published but not yet read from the bus.
   // If the client had caused so many errors itself, the hub would close its connection.
   const count = 200;

@@ -77,7 +77,7 @@ Deno.test("a hub reports the identity of its bus, or that it has none", async ()
   await asking.say({ type: "__identify", payload: null, ref: "r" });
   const refused = await asking.hear();
   assert.deepEqual([refused.type, refused.payload.ref], ["__error", "r"]);
-  assert.match(refused.payload.reason, /^cannot read the identity of the bus: it does not have 32/);
+  assert.equal(refused.payload.reason, "the bus has failed; the operator's log has the reason");
 });
 
 Deno.test("a hub accepts via if the token allows it, or without tokens if only this machine can connect", async () => {

@@ -1,6 +1,7 @@
 /** A session has one ordered feed, and no other session or search delays it. */
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
@@ -261,7 +262,7 @@ function prepareFailure(bus: RawBus): () => void {
     const [next, failuresBefore] = [subscription.next.bind(subscription), failures];
     subscription.next = async () => {
       const result = await next();
-      if (failures > failuresBefore) throw new BusError("failed", "the disk is gone");
+      if (failures > failuresBefore) throw new BusError("failed", markPublic("the disk is gone"));
       return result;
     };
     return subscription;

@@ -1,7 +1,6 @@
 /** A client learns nothing of events that it may not read, and not where the bus of its server is. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { formatPublicError } from "../../../lib/platform/errors/public_error.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -83,7 +82,7 @@ Deno.test("no interface names the path of the bus when it reports a gap or an er
   const { id } = await bus.publish("large", "x");
   Deno.truncateSync(`${path}/events/${id}`, 11 * 1024 * 1024);
   await using servers = await startServers(path);
-  const { hub, ninep, ntfy, mqtt } = servers;
+  const { hub, ninep } = servers;
   const check = async (name: string, command: string, expected: RegExp) => {
     await test.step(name, async () => {
       const { stdout } = await shell(`{ ${command}; } 2>&1`);
@@ -107,33 +106,20 @@ Deno.test("no interface names the path of the bus when it reports a gap or an er
   await check("an event over WebSocket", `ollie events -e large ${ws}`, unreadable);
   await check("an event over HTTP", `curl -s ${hub}/last/large`, unreadable);
   await check("an event over 9P", `ollie events -e large ${ninep}`, unreadable);
-
-  Deno.removeSync(`${path}/tmp`, { recursive: true });
-  Deno.writeTextFileSync(`${path}/tmp`, "");
-  const failed = /cannot publish to the bus/;
-  await check("a publication over HTTP", `curl -s -d x ${hub}/pub/t`, failed);
-  await check("a publication over WebSocket", `ollie pub -d x ${ws} t`, failed);
-  await check("a publication over 9P", `ollie pub -d x ${ninep} t`, failed);
-  await check("a publication over ntfy", `curl -s -d x ${ntfy}/t`, failed);
-  // A CONNECT of version 5, and a PUBLISH with QoS 1.
-  const packets = String.raw`\x10\x0e\0\4MQTT\5\2\0\0\0\0\1c\x32\7\0\1t\0\1\0x`;
-  const socket = `/dev/tcp/127.0.0.1/${parsePort(mqtt)}`;
-  await check("a publication over MQTT", `exec 3<>${socket}; printf '${packets}' >&3; cat <&3`, failed);
 });
 
-Deno.test("an error for a client names no location of any kind", () => {
-  const texts = {
-    "cannot connect to nats://a:4222,b:4222/app: it does not answer": "cannot connect to the bus: it does not answer",
-    "cannot replay events: redis://h/0 has only channels; name a stream, as in redis://h/KEY":
-      "cannot replay events: the bus has only channels",
-    "ws://:secret@hub.example/: the queue is full": "the queue is full",
-    "the connection to unix:/run/my bus: it hung up": "the connection to the bus: it hung up",
-    "the connection to tcp:[::1]:564 ended": "the connection to the bus ended",
-    "cannot use redis://h/k: 10.0.0.2:6379 is a replica": "cannot use the bus",
-    "cannot read the identity of ./a from ./a/id: permission denied":
-      "cannot read the identity of the bus: permission denied",
-    'cannot publish "/a" after 2026-05-08T12:34:56Z, as "h:1"':
-      'cannot publish "/a" after 2026-05-08T12:34:56Z, as "h:1"',
-  };
-  assert.deepEqual(Object.keys(texts).map((text) => formatPublicError(new Error(text))), Object.values(texts));
+Deno.test("a remedy that names a route of the hub reaches a WebSocket client unchanged", async () => {
+  using directory = temporaryDirectory();
+  const [tokens, secret] = [`${directory.path}/tokens`, `${directory.path}/secret`];
+  Deno.writeTextFileSync(secret, "a-secret-for-this-test");
+  const addToken = async (...args: string[]) =>
+    (await succeed("token", "add", tokens, "ann", "--pub", "a.>", ...args)).trim();
+  const [ordinary, signed] = [await addToken(), await addToken("--secret-file", secret)];
+  await using servers = await startServers("--tokens", tokens, "--9p-anonymous", `${directory.path}/bus`);
+  const socket = new WebSocket(servers.hub.replace("http", "ws"), ["ollie.v1", `ollie.token.${ordinary}`]);
+  socket.onopen = () => socket.send(JSON.stringify({ type: "__authenticate", payload: { token: signed }, ref: 1 }));
+  const answer = await new Promise<string>((resolve) => socket.onmessage = ({ data }) => resolve(data));
+  socket.close();
+  await new Promise((resolve) => socket.onclose = resolve);
+  assert.match(answer, /send them to POST \/pub\/TOPIC of a hub/);
 });

@@ -139,8 +139,11 @@ export class MovedReplay {
 
   #startWithGap(text: string, reason: string): LogStart<Offset> {
     const { address } = this.#stream.connection;
-    const gap = new GapError(address, { after: undefined, until: { id: "", time: formatTime(systemClock()) } });
-    gap.message = `${address}: cannot resume at ${JSON.stringify(text)}: ${reason}, and some may be repeats`;
+    const gap = new GapError(address, {
+      after: undefined,
+      until: { id: "", time: formatTime(systemClock()) },
+      reason: `cannot resume at ${JSON.stringify(text)}: ${reason}, and some may be repeats`,
+    });
     const offset = this.#label(this.#offset);
     const pages = [{ entries: [{ offset, content: gap }], reached: offset }];
     return { after: this.#offset, snapshot: { before: { ...offset, movedPosition: text }, pages } };

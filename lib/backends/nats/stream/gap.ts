@@ -137,12 +137,10 @@ export function createRemovedGap(stream: Stream, { after, until, time }: Removed
  * @param id the event to resume after
  */
 export function createReplacedGap(stream: Stream, { first, firstTime }: StreamState, id: string): GapError {
-  const gap = new GapError(stream.connection.address, {
+  return new GapError(stream.connection.address, {
     after: id,
     until: { id: formatEventId({ sequence: first - 1, streamId: stream.id }), time: firstTime },
+    reason: `the event ${JSON.stringify(id)} is not in the stream, ` +
+      "which was created again or has lost events since: events after it may have been missed",
   });
-  const streamName = JSON.stringify(stream.name);
-  gap.message = `${stream.connection.address}: the event ${JSON.stringify(id)} is not in the stream ${streamName}, ` +
-    "which was created again or has lost events since: events after it may have been missed";
-  return gap;
 }

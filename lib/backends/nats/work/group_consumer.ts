@@ -11,7 +11,7 @@ import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
@@ -247,8 +247,10 @@ export class GroupConsumer {
       if (changesFilters && !stream.hasMinorVersion(10)) {
         throw new BusError(
           "unsupported",
-          `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
-            "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
+          markPublic(
+            `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
+              "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
+          ),
         );
       }
       const metadata = (changesFilters || (current.#lacksSubjects && stream.hasMinorVersion(10))) &&
@@ -505,8 +507,10 @@ async function locateStart(stream: Stream, group: string, options: JoinOptions):
   if (!stream.hasMinorVersion(10)) {
     throw new BusError(
       "unsupported",
-      `cannot start the group ${group} at a time: this server of NATS has no metadata for consumers; ` +
-        "use NATS 2.10 or later",
+      markPublic(
+        `cannot start the group ${group} at a time: this server of NATS has no metadata for consumers; ` +
+          "use NATS 2.10 or later",
+      ),
     );
   }
   const { since } = from;

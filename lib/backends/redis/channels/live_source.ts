@@ -116,10 +116,9 @@ export abstract class LiveSource {
 /** Returns the error for events that may have been published while a server did not send them. */
 function createOutageGap(address: string): GapError {
   const time = formatTime(systemClock());
-  const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
-  gap.message = `${address} was unreachable, and events that were published meanwhile are lost; ` +
+  const reason = "the server was unreachable, and events that were published meanwhile are lost; " +
     "to keep events during an outage, use a Redis stream";
-  return gap;
+  return new GapError(address, { after: undefined, until: { id: createFallbackId(time), time }, reason });
 }
 
 /** A subscription whose filters change. It has a source of its own, and receives all that comes from there. */

@@ -6,7 +6,7 @@
  */
 import type { Published } from "../../../core/bus/bus.ts";
 import { createFallbackId } from "../../../core/event/event.ts";
-import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { locateText, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { findAddressTemplate } from "../address.ts";
 import type { RedisServer } from "../redis_server.ts";
@@ -42,8 +42,9 @@ export class ChannelPublisher {
     const message = encodeChannelMessage(payload);
     if (message === undefined) {
       throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} to ${address.redacted}: ` +
-          `a channel carries no binary or deeply nested payload; use a stream, as in ${findAddressTemplate(address)}`,
+        locateText(address.redacted, (bus) =>
+          `cannot publish ${JSON.stringify(topic)} to ${bus}: ` +
+          `a channel carries no binary or deeply nested payload; use a stream, as in ${findAddressTemplate(address)}`),
       );
     }
     const event = this.unacknowledged.add(payload);

@@ -6,7 +6,7 @@
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
  */
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 
 const ID_PATTERN = /^(\d{1,20})-(\d{1,20})$/;
@@ -38,7 +38,9 @@ export function checkEventId(id: string): void {
   if (ID_PATTERN.test(id)) return;
   throw new BusError(
     "invalid",
-    `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
+    markPublic(
+      `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
+    ),
   );
 }
 

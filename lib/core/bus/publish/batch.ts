@@ -4,7 +4,7 @@
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import type {
   BatchEvent,
@@ -74,7 +74,7 @@ export async function publishEach(
 export function createSkippedError(topic: string): BusError {
   return new BusError(
     "failed",
-    `cannot publish ${JSON.stringify(topic)}: an earlier event that must precede it has failed`,
+    markPublic(`cannot publish ${JSON.stringify(topic)}: an earlier event that must precede it has failed`),
   );
 }
 

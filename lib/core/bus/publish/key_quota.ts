@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import type { RawPublishOptions } from "../bus.ts";
 
 /** An opaque id of a user, and the maximum number of that user's keys. */
@@ -17,8 +17,10 @@ export class KeyQuotaError extends BusError {
   constructor(topic: string) {
     super(
       "overloaded",
-      `cannot publish ${JSON.stringify(topic)}: its user has too many lasting keys; ` +
-        "wait until some expire, or ask the operator for a higher --limit keys=N",
+      markPublic(
+        `cannot publish ${JSON.stringify(topic)}: its user has too many lasting keys; ` +
+          "wait until some expire, or ask the operator for a higher --limit keys=N",
+      ),
     );
     this.topic = topic;
   }

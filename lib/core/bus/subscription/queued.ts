@@ -5,7 +5,7 @@
  * @module
  */
 import { Queue } from "../../../platform/async/queue.ts";
-import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
+import { markPublic, SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { getCeiling, scaleByMemory } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
@@ -196,7 +196,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     this.#detach();
     this.fail(
       new SlowConsumerError(
-        `this subscriber read too slowly: ${reason}; read faster, or use a bus that stores events`,
+        markPublic(`this subscriber read too slowly: ${reason}; read faster, or use a bus that stores events`),
       ),
     );
   }

@@ -10,7 +10,7 @@ import type { PayloadEncoding } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
@@ -86,7 +86,9 @@ export async function serveEventStream(
     if (lastId === NO_POSITION) {
       throw new BusError(
         "unsupported",
-        "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
+        markPublic(
+          "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
+        ),
       );
     }
     return await open(lastId === undefined ? streamRequest.from : { after: lastId });
@@ -96,7 +98,7 @@ export async function serveEventStream(
     // missing.
     return await open(
       streamRequest.from === "retained" ? "retained" : "now",
-      `events may have been missed: ${formatPublicError(error)}`,
+      `events may have been missed: ${formatPublicError(error, responses.log)}`,
     );
   }
 }

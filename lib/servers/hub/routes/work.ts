@@ -11,7 +11,7 @@ import { JOB_STATES, type JobDetails, type JobStatus, type RawWorkGroups } from 
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
 import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
@@ -278,6 +278,6 @@ function requireGroups({ bus }: RequestContext): RawWorkGroups {
   if (bus.groups !== undefined) return bus.groups;
   throw new BusError(
     "unsupported",
-    "the bus of this hub has no work groups; serve a directory, a SQLite bus, or NATS",
+    markPublic("the bus of this hub has no work groups; serve a directory, a SQLite bus, or NATS"),
   );
 }

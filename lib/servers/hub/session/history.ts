@@ -5,8 +5,6 @@
  */
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
-import { toErrorCode } from "../../../platform/errors/bus_error.ts";
-import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import { readFields } from "../../../protocols/hub/message.ts";
 import { parseBefore } from "../../../protocols/hub/subscribe_request.ts";
@@ -76,8 +74,7 @@ export class SessionHistory {
       const events = page.events.filter((event) => mayReceive(event.topic, event.payload));
       session.deliverPage({ ...page, events }, ref);
     } catch (error) {
-      const reason = error instanceof EnvelopeError ? error.message : formatPublicError(error);
-      if (!signal.aborted) session.sendError(toErrorCode(error), reason, topic, ref);
+      if (!signal.aborted) session.sendFailure(error, topic, ref);
     }
   }
 }

@@ -9,8 +9,7 @@ import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { endExpiredTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
-import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
-import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
@@ -58,7 +57,7 @@ export class SessionJobs {
     const revocations: Revocation[] = [];
     for (const worker of this.#workers.values()) {
       const refusal = this.#session.visitor.findJoinRefusal(worker.jobs.request);
-      const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", reason));
+      const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", markPublic(reason)));
       if (refusal !== undefined) revocations.push({ refusal, revoke });
       yield;
     }
@@ -129,7 +128,7 @@ export class SessionJobs {
   #failWorker(worker: Worker, error: unknown): void {
     if (!this.#isActive(worker)) return;
     const { group } = worker.jobs.request;
-    this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, worker.ref);
+    this.#session.sendFailure(error, undefined, worker.ref);
     this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
   }
 
@@ -139,7 +138,9 @@ export class SessionJobs {
     // Jobs wait for a slow client, as stored events do.
     await this.#session.waitForCapacity();
     const taken = await jobs.take();
-    if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
+    if (taken === undefined) {
+      throw new BusError("closed", markPublic(`the work group ${jobs.request.group} was closed`));
+    }
     const { name, job } = taken;
     // If the answer that has made room fails, the client still has that job.
     await lastReply;
@@ -189,7 +190,7 @@ export class SessionJobs {
     worker.capacity = capacity ?? worker.capacity;
     const reply = worker.jobs.settle(name, action).then(
       (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", { ref, job: name }),
-      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
+      (error) => this.#session.sendFailure(error, undefined, ref),
     ).finally(() => worker.wakeup.notify());
     if (isAnswer(action)) worker.lastReply = reply;
     // The claim of the next job shares the commit of this answer.
@@ -205,7 +206,7 @@ export class SessionJobs {
     const group = parseGroup(payload);
     this.#leave(group, "close").then(
       () => this.#confirm("__left", { ref, group }),
-      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
+      (error) => this.#session.sendFailure(error, undefined, ref),
     );
   }
 

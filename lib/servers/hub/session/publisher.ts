@@ -18,8 +18,7 @@ import { isScheduled } from "../../../core/bus/publish/options.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { fitToWindow } from "../../../platform/async/semaphore.ts";
-import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
-import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
@@ -263,7 +262,7 @@ export class ClientPublisher {
 
   #sendError({ topic, ref }: QueuedEvent, error: Error): void {
     const isRefused = error instanceof RefusedEventError;
-    this.#session.sendError(toErrorCode(error), formatPublicError(error), topic, ref, isRefused);
+    this.#session.sendFailure(error, topic, ref, isRefused);
   }
 }
 

@@ -7,6 +7,7 @@ import {
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
+import { markPublic } from "../../../../lib/platform/errors/bus_error.ts";
 import { REJECT_ON_LOSS } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { Access, Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
@@ -158,7 +159,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   await within(whole, "all of it");
   assert.deepEqual(heard.map(({ type }) => type), ["__pong", "n", "__gap", "n"]);
   assert.deepEqual(heard[2].payload, {
-    reason: gap.message,
+    reason: `events after "${names[0]}" and up to "${names[1]}" were removed before they were read`,
     after: names[0],
     at: names[1],
     time: toEventKey(names[1]).time,
@@ -259,7 +260,7 @@ for (const hasLiveFilter of [false, true]) {
       await until("the first event", () => types.length === 3);
       live.give(
         new GapError("bus", { after: undefined, until: toEventKey(names[0]) }),
-        new UnreadableEventError("damaged"),
+        new UnreadableEventError(markPublic("damaged")),
       );
       await until("the reports", () => log.length === 2);
       replay.give(event(names[1], "2"));
