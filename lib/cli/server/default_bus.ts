@@ -8,7 +8,7 @@ import type { Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import { isScheduled, normalizePublishOptions, resolveOverdue } from "../../core/bus/publish/options.ts";
 import type { Jobs } from "../../core/work/work.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, markPublic, RefusedEventError } from "../../platform/errors/bus_error.ts";
 
 const REFUSAL = "the server was given no bus, so a restart would lose it; " +
   "start the server with a bus, such as a directory, or with mem: to accept that loss";
@@ -25,10 +25,12 @@ export class DefaultBus extends MemoryBus {
     if (options === undefined || !isScheduled(options)) return await super.publish(topic, payload, options);
     const overdue = options.cron === undefined ? resolveOverdue(normalizePublishOptions(topic, options)) : undefined;
     if (overdue !== undefined) return await super.publish(topic, payload, overdue);
-    throw new RefusedEventError(`cannot schedule ${JSON.stringify(topic)}: ${REFUSAL}`, { code: "unsupported" });
+    throw new RefusedEventError(markPublic(`cannot schedule ${JSON.stringify(topic)}: ${REFUSAL}`), {
+      code: "unsupported",
+    });
   }
 
   protected override workOn(group: string): Jobs {
-    throw new BusError("unsupported", `cannot create the group ${group}: ${REFUSAL}`);
+    throw new BusError("unsupported", markPublic(`cannot create the group ${group}: ${REFUSAL}`));
   }
 }

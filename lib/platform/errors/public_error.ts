@@ -4,7 +4,7 @@
  * @module
  */
 import { type Log, logToConsole } from "../runtime/callbacks.ts";
-import { errorMessage, hasCode, listCauses } from "../runtime/errors.ts";
+import { errorMessage, hasCode, isDiskFull, isOutOfDescriptors, isSystemError, listCauses } from "../runtime/errors.ts";
 import { throttleLog } from "../runtime/throttle_log.ts";
 import { type BusError, type ErrorCode, toErrorCode } from "./bus_error.ts";
 
@@ -26,14 +26,16 @@ const GENERAL_SENTENCES: Readonly<Record<ErrorCode, string>> = {
   "failed": "the bus has failed",
 };
 
-/** The errors of the system that clients may know. The system's own messages have paths. */
-const SYSTEM_REASONS = {
-  ENOSPC: "no space left on device",
-  EDQUOT: "disk quota exceeded",
-  EROFS: "read-only file system",
-  EACCES: "permission denied",
-  EMFILE: "too many open files",
-} as const;
+/** SQLite's result code for a full disk. */
+const SQLITE_FULL = 13;
+
+/** Returns the reason of an error of the system that clients may know. The system's own messages have paths. */
+function findSystemReason(error: unknown): string | undefined {
+  if (isDiskFull(error) || Object(error).errcode === SQLITE_FULL) return "no space left on device";
+  if (isSystemError(error, "PermissionDenied")) return "permission denied";
+  if (hasCode(error, "EROFS")) return "read-only file system";
+  return isOutOfDescriptors(error) ? "too many open files" : undefined;
+}
 
 /** A client can repeat a failing request, and must not fill the log that way. */
 const throttledLogs = new WeakMap<Log, ReturnType<typeof throttleLog>>();
@@ -63,7 +65,6 @@ export function formatPublicError(error: unknown, log: Log = logToConsole): stri
   throttledLogs.set(log, logThrottled);
   logThrottled(errorMessage(error), errorMessage(error));
   const summary = publicText?.format() ?? GENERAL_SENTENCES[toErrorCode(error)];
-  const causes = listCauses(error);
-  const [, reason] = Object.entries(SYSTEM_REASONS).find(([code]) => causes.some((one) => hasCode(one, code))) ?? [];
+  const reason = listCauses(error).map(findSystemReason).find(Boolean);
   return reason === undefined ? `${summary}; the operator's log has the reason` : `${summary}: ${reason}`;
 }

@@ -6,6 +6,7 @@ import {
   type RawPublishOptions,
   type RawSubscribeOptions,
 } from "../../../lib/backends/mod.ts";
+import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { BusError, FilterError, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
@@ -125,7 +126,7 @@ Deno.test("an event that the server cannot read is reported in its place, and th
 Deno.test("a subscription returns no event after an error that leaves a gap", async () => {
   // After the error, the server subscribes again and answers the reads that still wait. That is right for a client that
   // reads one event at a time.
-  const lost = Object.assign(new SlowConsumerError("too slow"), {});
+  const lost = Object.assign(new SlowConsumerError(markPublic("too slow")), {});
   await using served = serve(new ScriptedBus([[event("1"), event("2"), lost], [event("9"), event("10")]]));
   await using bus = new NinepBus(`unix:${served.path}`);
   const subscription = bus.subscribe("n", REJECT_ON_LOSS);
@@ -150,7 +151,7 @@ Deno.test("the event after a refused one gets its own id", async () => {
   let published = 0;
   const scripted = new ScriptedBus([], () => {
     published++;
-    if (published % 2 === 1) return Promise.reject(new BusError("failed", "the disk is full"));
+    if (published % 2 === 1) return Promise.reject(new BusError("failed", markPublic("the disk is full")));
     return Promise.resolve({ id: `${published}`, time: "2026-05-08T12:34:56.123456789Z" });
   });
   await using served = serve(scripted);

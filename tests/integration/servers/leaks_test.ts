@@ -2,16 +2,19 @@
 import assert from "node:assert/strict";
 import { parsePort, type Servers, startServers } from "../../support/all_servers.ts";
 import { until } from "../../support/deadline.ts";
-import { end, shell, startListening, succeed } from "../../support/ollie.ts";
+import { needsLinux } from "../../support/linux.ts";
+import { end, OLLIE, Running, shell, startListening, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
+
+type Addresses = Pick<Servers, "hub" | "ninep" | "mqtt" | "ntfy">;
 
 /** Each path, key, prefix and secret of these tests contains this word. */
 const HIDDEN = "hidden";
 
 /** Returns a command for each interface that publishes an event, and prints the answer. */
-function listPublishCommands({ hub, ninep, ntfy, mqtt }: Servers): string[] {
+function listPublishCommands({ hub, ninep, ntfy, mqtt }: Addresses): string[] {
   // A CONNECT of version 5, and a PUBLISH with QoS 1.
   const packets = String.raw`\x10\x0e\0\4MQTT\5\2\0\0\0\0\1c\x32\7\0\1t\0\1\0x`;
   return [
@@ -25,7 +28,7 @@ function listPublishCommands({ hub, ninep, ntfy, mqtt }: Servers): string[] {
 }
 
 /** Returns commands that read the bus, or its state. Some of them succeed although the bus cannot store events. */
-function listReadCommands({ hub, ninep, ntfy }: Servers): string[] {
+function listReadCommands({ hub, ninep, ntfy }: Addresses): string[] {
   const paths = ["readyz", "access", "metrics", "connections", "work", "work/g", "later", "last/t", "history/t"];
   const streams = ["sub/t?replay=all&until=now", "sub/t?after=wrong&until=now&format=ndjson"];
   const urls = [...[...paths, ...streams].map((path) => `${hub}/${path}`), `${ntfy}/t/json?poll=1`];
@@ -40,20 +43,33 @@ function listReadCommands({ hub, ninep, ntfy }: Servers): string[] {
  *
  * @param location a part of the bus's address, which only the log may have
  */
-async function checkFailure(address: string, location: string, breakBus: () => unknown): Promise<void> {
-  await using servers = await startServers(address);
-  await succeed("pub", "-d", "x", servers.hub.replace("http", "ws"), "t");
-  await breakBus();
+async function checkFailure(address: string, location: string, breakBus: (pid: number) => unknown): Promise<void> {
+  const listeners = ["-l", "0", "--9p", "0", "--mqtt", "0", "--ntfy", "0"];
+  // Without the signal, a limit on the size of files fails a write, as a full disk does.
+  await using running = new Running([
+    "sh",
+    "-c",
+    `trap '' XFSZ; exec "$@"`,
+    "sh",
+    ...OLLIE,
+    "hub",
+    ...listeners,
+    address,
+  ]);
+  const [hub, ninep, mqtt, ntfy] = await Array.fromAsync({ length: 4 }, () => running.listening());
+  const servers = { hub, ninep, mqtt, ntfy };
+  await succeed("pub", "-d", "x", hub.replace("http", "ws"), "t");
+  await breakBus(running.pid);
   const ask = async (command: string) => {
     const { stdout } = await shell(`{ ${command}; } 2>&1`);
     assert(!stdout.includes(HIDDEN) && !stdout.includes(location), `${command}: ${stdout}`);
     return stdout;
   };
   for (const command of listPublishCommands(servers)) assert.match(await ask(command), /(the|its) bus/, command);
-  await until("the outage", async () => (await ask(`curl -s ${servers.hub}/readyz`)).includes("not ready"));
+  await until("the outage", async () => (await ask(`curl -s ${hub}/readyz`)).includes("not ready"));
   await Promise.all(listReadCommands(servers).map(ask));
-  servers.running.signal("SIGKILL");
-  const log = (await servers.running.stderr.rest()).join("\n");
+  running.signal("SIGKILL");
+  const log = (await running.stderr.rest()).join("\n");
   assert(log.includes(location) && !log.includes(`${HIDDEN}-secret`), log);
 }
 
@@ -69,10 +85,10 @@ Deno.test("no interface names the path of a directory that has failed", async ()
   await checkFailure(path, directory.path, () => breakDirectory(path));
 });
 
-Deno.test("no interface names the path of a SQLite bus that has failed", async () => {
+Deno.test(needsLinux("prlimit", "no interface names the path of a SQLite bus that has failed"), async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/my bus; it is: ${HIDDEN}.db`;
-  await checkFailure(`sqlite:${path}`, directory.path, () => Deno.rename(path, `${path}.moved`));
+  await checkFailure(`sqlite:${path}`, directory.path, (pid) => shell(`prlimit --pid ${pid} --fsize=1:`));
 });
 
 Deno.test("no interface names the address, the stream or the password of a NATS bus that has failed", async () => {

@@ -1,6 +1,7 @@
 /** A subcommand that is cut short reports the events that it has read and drops. */
 import assert from "node:assert/strict";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
 import { BusError } from "../../../mod.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
@@ -15,7 +16,7 @@ class ServedBus extends ScriptedBus {
 }
 
 Deno.test("ollie sub prints the events that it has read before its bus fails", async () => {
-  await using bus = new ServedBus([[event("red"), event("green"), new BusError("forbidden", "no more")]]);
+  await using bus = new ServedBus([[event("red"), event("green"), new BusError("forbidden", markPublic("no more"))]]);
   await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
   // The pipe is full until long after the failure.
   const { stdout, stderr } = await shell(

@@ -9,7 +9,7 @@ import { createFallbackId, RawEvent } from "../../../core/event/event.ts";
 import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, locateText } from "../../../platform/errors/bus_error.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { FORBIDDEN_REPLY, isErrorReply, RedisConnectionError } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
@@ -262,8 +262,12 @@ class ChannelInterest extends Interest<ChannelEntry> {
       const [quotedName, aclRule] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
       throw new BusError(
         "forbidden",
-        `cannot subscribe to ${quotedName} at ${this.#address}: the ACL of this user does not allow it; ` +
-          `add the rights +@pubsub and ${aclRule}`,
+        locateText(
+          this.#address,
+          (bus) =>
+            `cannot subscribe to ${quotedName} at ${bus}: the ACL of this user does not allow it; ` +
+            `add the rights +@pubsub and ${aclRule}`,
+        ),
         { cause: error },
       );
     } finally {

@@ -131,9 +131,11 @@ Deno.test("a hub does not show its clients the processes that prevent a migratio
   const { address, file } = unpackSample(FIRST_FORMAT, "directory", directory.path);
   await using _holder = await holdOpen(file);
   await using bus = await openRawBus(address);
-  await using hub = await serveHub(bus, { port: 0, log() {} });
+  const logged: string[] = [];
+  await using hub = await serveHub(bus, { port: 0, log: (line) => logged.push(line) });
   const response = await fetch(`${hub.url}/pub/a?due=1h`, { method: "POST" });
-  assert.match(await response.text(), /cannot be migrated.* has it open\n?$/);
+  assert.match(await response.text(), /^the [\w ]+; the operator's log has the reason\n$/);
+  assert.match(logged.join("\n"), /cannot be migrated.* has it open/);
 });
 
 Deno.test("a user who may only read a SQLite bus reads it once its owner has migrated it", async () => {

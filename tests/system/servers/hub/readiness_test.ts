@@ -24,7 +24,7 @@ Deno.test("an idle hub is not ready while a subdirectory is read-only, and still
   assert.match(await ask(`${url}/pub/color`, "red"), /^200 /);
   for (const part of ["events", "tmp"]) {
     Deno.chmodSync(`${bus}/${part}`, 0o500);
-    await untilReadiness(url, /^503 the hub is not ready: cannot publish to the bus: .*permission/i);
+    await untilReadiness(url, /^503 the hub is not ready: the bus has failed: permission denied/);
     await using client = await openRawBus(url);
     assert.match(await client.identity(), /^\w{32}$/);
     assert.equal((await ollie(["events", url])).stdout, "red\n");
@@ -40,7 +40,7 @@ Deno.test("a hub is not ready if it may only read its SQLite bus", async () => {
   await ollie(["pub", "-d", "red", `sqlite:${file}`, "color"]);
   for (const path of [file, `${file}-wal`]) Deno.chmodSync(path, 0o400);
   await using hub = new Running([...AS_OTHERS, ...OLLIE, "hub", "--listen", "0", `sqlite:${file}`]);
-  assert.match(await ask(`${await hub.listening()}/readyz`), /^503 the hub is not ready: cannot publish/);
+  assert.match(await ask(`${await hub.listening()}/readyz`), /^503 the hub is not ready: the bus has failed/);
 });
 
 for (const scheme of ["dir:", "sqlite:"]) {
