@@ -21,7 +21,7 @@ const GENERAL_SENTENCES: Readonly<Record<ErrorCode, string>> = {
   "overloaded": "the bus is overloaded",
   "unavailable": "the bus is unavailable",
   "timeout": "the bus has not answered in time",
-  "unknown-outcome": "the bus has not confirmed the request, which may or may not have taken effect",
+  "unknown-outcome": "the bus has not confirmed the request, so its event or change may or may not be stored",
   "closed": "the bus was closed",
   "failed": "the bus has failed",
 };

@@ -10,7 +10,7 @@
 import type { RawSubscription } from "../../core/bus/bus.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
-import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import { markPublic, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
@@ -182,7 +182,7 @@ export class RetainedSender implements Sender {
     const { host: { waiting }, fail } = this.#client;
     const reason =
       "this subscriber read too slowly: the server has no memory left for unsent large events; read faster";
-    const owner = { drop: () => fail(new SlowConsumerError(reason)) };
+    const owner = { drop: () => fail(new SlowConsumerError(markPublic(reason))) };
     return new Promise((resolve) => {
       this.#retry = () => {
         if (!this.#trySend(event, routes, isRecent)) return reserveEvent(waiting, event, owner);

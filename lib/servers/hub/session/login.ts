@@ -5,7 +5,7 @@
  * @module
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
 import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
@@ -64,7 +64,7 @@ export class SessionLogin {
   admit(): void {
     const { access } = this.#session.visitor;
     if (access !== undefined) {
-      if (isRefusal(access)) return this.#revoke(new BusError("forbidden", LOGIN_REFUSED_REASON));
+      if (isRefusal(access)) return this.#revoke(new BusError("forbidden", markPublic(LOGIN_REFUSED_REASON)));
       this.setAccess(access);
     }
     this.isReported = this.#session.isOpen;
