@@ -4,6 +4,7 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
+import { loadBuiltinModule } from "../runtime/node.ts";
 
 /**
  * Joins a host and a port.
@@ -49,13 +50,10 @@ const BITS_BEFORE_IPV4 = 96;
 
 /** A CIDR block of IP addresses. */
 export class AddressRange {
-  readonly #prefix: bigint;
-  /** Number of last bits, in which the addresses differ. */
-  readonly #hostBits: bigint;
+  readonly #list = new (loadBuiltinModule("node:net").BlockList)();
 
-  private constructor(baseAddress: bigint, hostBits: number) {
-    this.#hostBits = BigInt(hostBits);
-    this.#prefix = baseAddress >> this.#hostBits;
+  private constructor(address: string, prefixLength: number) {
+    this.#list.addSubnet(toIpv6(address), prefixLength, "ipv6");
   }
 
   /**
@@ -75,46 +73,26 @@ export class AddressRange {
    * ```
    */
   static parse(text: string): AddressRange | undefined {
-    const [, address, prefixLength] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
-    const baseAddress = parseIpAddress(address ?? "");
-    if (baseAddress === undefined) return undefined;
+    const [, address = "", prefixLength] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+    if (!isIpAddress(address)) return undefined;
     const before = address.includes(":") ? 0 : BITS_BEFORE_IPV4;
-    const hostBits = prefixLength === undefined ? 0 : IPV6_BITS - before - Number(prefixLength);
-    return hostBits < 0 ? undefined : new AddressRange(baseAddress, hostBits);
+    const bits = prefixLength === undefined ? IPV6_BITS : before + Number(prefixLength);
+    return bits > IPV6_BITS ? undefined : new AddressRange(address, bits);
   }
 
   /** Whether an address belongs to the range. A text that is not an address does not. */
   has(address: string): boolean {
-    const number = parseIpAddress(address);
-    return number !== undefined && number >> this.#hostBits === this.#prefix;
+    return isIpAddress(address) && this.#list.check(toIpv6(address), "ipv6");
   }
 }
 
-/** Whether a text is an IP address, an IPv6 one without brackets. */
+/** Whether a text is an IP address, an IPv6 one without brackets and without a zone. */
 export function isIpAddress(text: string): boolean {
-  return parseIpAddress(text) !== undefined;
+  // The pattern also keeps a host name from loading the module, which takes 15 ms.
+  return /^[\da-f:.]+$/i.test(text) && loadBuiltinModule("node:net").isIP(text) !== 0;
 }
 
-/**
- * Returns an address as a number. An IPv4 address has the number of the IPv6 address that stands for it, since a server
- * for both reports its clients as `::ffff:192.0.2.1`.
- */
-function parseIpAddress(address: string): bigint | undefined {
-  if (/^\d{1,3}(\.\d{1,3}){3}$/.test(address)) {
-    const bytes = address.split(".").map(Number);
-    return bytes.some((byte) => byte > 255) ? undefined : packBits([0xffff, ...bytes], 8);
-  }
-  if (!/^[\da-f:.]*:[\da-f:.]*$/i.test(address) || !URL.canParse(`http://[${address}]`)) return undefined;
-  // A URL has only hexadecimal groups, and leaves out zeros at `::`.
-  const [before, after] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::").map(parseHexGroups);
-  const zeros = after === undefined ? [] : new Array<number>(8 - before.length - after.length).fill(0);
-  return packBits([...before, ...zeros, ...after ?? []], 16);
-}
-
-function parseHexGroups(text: string): number[] {
-  return text === "" ? [] : text.split(":").map((group) => parseInt(group, 16));
-}
-
-function packBits(parts: readonly number[], bits: number): bigint {
-  return parts.reduce((number, part) => number << BigInt(bits) | BigInt(part), 0n);
+/** Maps an IPv4 address into IPv6, as a server for both does when it reports a client as `::ffff:192.0.2.1`. */
+function toIpv6(address: string): string {
+  return address.includes(":") ? address : `::ffff:${address}`;
 }

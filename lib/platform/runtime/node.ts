@@ -31,6 +31,11 @@ export interface AsyncStorage<Store> {
   run<Result>(store: Store, task: () => Result): Result;
 }
 
+interface BlockList {
+  addSubnet(address: string, prefixLength: number, family: "ipv6"): void;
+  check(address: string, family: "ipv6"): boolean;
+}
+
 type RunInContext = <Result>(task: () => Result) => Result;
 
 /** The parts of Node's modules that code for pages uses. Other code states the type of its module. */
@@ -42,6 +47,7 @@ interface BuiltinModules {
     hash(algorithm: string, text: string, encoding: "hex"): string;
     timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
   };
+  "node:net": { BlockList: new () => BlockList; isIP(text: string): number };
   "node:worker_threads": { isMainThread: boolean; parentPort: unknown };
   "node:zlib": {
     gzipSync(text: string, options: { level: number }): Uint8Array;

@@ -9,7 +9,7 @@
  * @module
  */
 import { ERROR_CODE_HEADER } from "../../platform/errors/bus_error.ts";
-import { isLoopback } from "../../platform/network/address.ts";
+import { isIpAddress, isLoopback, stripBrackets } from "../../platform/network/address.ts";
 
 /** Options of {@linkcode OriginPolicy}. */
 export interface OriginPolicyOptions {
@@ -65,7 +65,8 @@ export class OriginPolicy {
       return `this hub refuses the Host ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
         `start the hub with --allow-origin https://${host}, and with --tokens FILE to keep strangers out`;
     }
-    if (this.#addressesOnly && !isIpLiteral(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
+    const needsAddress = this.#addressesOnly && !isLoopback(hostname) && !this.#allowedHosts.has(host);
+    if (needsAddress && !isIpAddress(stripBrackets(hostname))) {
       return "this hub accepts clients without a token, so it refuses unknown host names: " +
         `connect to its IP address, or allow ${JSON.stringify(host)} with --allow-origin ${protocol}//${host} ` +
         "(allowedOrigins in a program)";
@@ -102,9 +103,4 @@ export class OriginPolicy {
       "vary": "origin",
     };
   }
-}
-
-/** Whether the host of a URL is an IP address. URLs write each address in one way. */
-function isIpLiteral(hostname: string): boolean {
-  return hostname.startsWith("[") || /^\d+\.\d+\.\d+\.\d+$/.test(hostname);
 }
