@@ -19,15 +19,15 @@ export const TOKEN_REFUSAL_PREFIX = "cannot accept the token: ";
  * @returns the token; `undefined` if the request has none
  */
 export function readHeaderToken(request: Request): string | undefined {
-  const [, bearer] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
-  if (bearer !== undefined) return bearer;
+  const authorization = parseAuthorization(request.headers.get("authorization"));
+  if (authorization?.scheme === "bearer") return authorization.token;
   const protocol = readSubprotocols(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX));
   return protocol?.slice(TOKEN_PROTOCOL_PREFIX.length);
 }
 
 /**
  * Reads the token of a sender that takes only a URL: `?token=TOKEN`, or `https://USER:TOKEN@HOST`, which arrives as
- * Basic authentication. Without a password, the user is the token.
+ * Basic authentication.
  *
  * @returns `undefined` if the request has none
  */
@@ -36,10 +36,34 @@ export function readUrlToken({ url, headers }: Request): string | undefined {
   const parameter = url.includes("?") ? new URL(url).searchParams.get("token")?.replaceAll(" ", "+") : undefined;
   // Ignore Basic authentication from a browser, which automatically resends the password for a proxy.
   if (parameter !== undefined || headers.has("origin")) return parameter;
-  const [, encoded] = /^Basic +(\S+) *$/i.exec(headers.get("authorization") ?? "") ?? [];
-  if (encoded === undefined) return undefined;
-  const [user, password] = tryOrUndefined(() => atob(encoded).split(":")) ?? [];
-  return password || user;
+  const authorization = parseAuthorization(headers.get("authorization"));
+  return authorization?.scheme === "basic" ? authorization.token : undefined;
+}
+
+/** The content of an `Authorization` header. */
+export interface Authorization {
+  readonly scheme: "basic" | "bearer";
+  /** The token; `undefined` if a Basic login is not base64. */
+  readonly token: string | undefined;
+}
+
+/**
+ * Parses an `Authorization` header. The token of a Basic login is its password, which may have colons (RFC 7617).
+ * Without a password, the user is the token.
+ *
+ * @returns `undefined` if the header is missing or has another scheme
+ */
+export function parseAuthorization(header: string | null): Authorization | undefined {
+  const [, scheme, credentials] = /^(Basic|Bearer) +(\S+) *$/i.exec(header ?? "") ?? [];
+  if (credentials === undefined) return undefined;
+  if (scheme.toLowerCase() === "bearer") return { scheme: "bearer", token: credentials };
+  const [user, ...password] = decodeCredentials(credentials)?.split(":") ?? [];
+  return { scheme: "basic", token: password.join(":") || user };
+}
+
+/** Decodes credentials in base64 or base64url. Returns `undefined` if they are neither. */
+export function decodeCredentials(text: string): string | undefined {
+  return tryOrUndefined(() => atob(text.replaceAll("-", "+").replaceAll("_", "/")));
 }
 
 /** Reads the subprotocols that a request for a WebSocket offers. */
