@@ -1,7 +1,9 @@
 /**
- * The parts of the library Hono that Ollie uses, to route requests. Only this module names its release.
+ * The parts of the library Hono that Ollie uses, to route requests and read their headers. Only this module names its
+ * release.
  *
  * @module
  */
 export type { Context } from "npm:hono@^4.13.0";
 export { Hono } from "npm:hono@^4.13.0/tiny";
+export { parse as parseCookies, serialize as serializeCookie } from "npm:hono@^4.13.0/utils/cookie";

@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /** `POST /login`: browsers keep a token in a cookie, for requests to which a page cannot add headers. */
 import assert from "node:assert/strict";
+import { Access } from "../../../lib/servers/auth/access.ts";
 import { Tokens } from "../../../lib/servers/hub/mod.ts";
 import { LocalHub } from "../hub/local_hub.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
@@ -21,8 +22,8 @@ Deno.test("a cookie has the permissions of its token, and neither other sites no
   const cookie = `ollie-${port}=l1mited`;
   assert.equal(await login(url, { authorization: "Bearer l1mited" }), `${cookie}; HttpOnly; SameSite=Strict`);
   const behindProxy = await login(url, { authorization: "Bearer l1mited", origin: site });
-  assert.equal(behindProxy, `${cookie}; HttpOnly; SameSite=Strict; Secure`);
-  assert.equal(await login(url, {}, "DELETE"), `ollie-${port}=; HttpOnly; SameSite=Strict; Max-Age=0`);
+  assert.equal(behindProxy, `${cookie}; HttpOnly; Secure; SameSite=Strict`);
+  assert.equal(await login(url, {}, "DELETE"), `ollie-${port}=; Max-Age=0; HttpOnly; SameSite=Strict`);
   assert.equal(await login(url, { authorization: "Bearer wrong" }), "401");
   assert.equal(await login(url, { cookie }), "401");
   assert.equal(await login(url, { authorization: "Bearer l1mited", origin: "https://evil.example" }), "403");
@@ -50,4 +51,13 @@ Deno.test("with anonymous access, a client with the cookie of a revoked token co
   await using hub = await LocalHub.start("mem:", { tokens, anonymous: true });
   using peer = await RawWebSocket.connect(hub.port, { headers: { cookie: `ollie-${hub.port}=gone` } });
   await peer.subscribe("shape");
+});
+
+Deno.test("a cookie returns a token whole when that has a semicolon or a percent sign", async () => {
+  const token = 'a;b%41"c';
+  const authenticate = (sent: string) => Promise.resolve(sent === token ? new Access({ subscribe: ["a"] }) : undefined);
+  await using hub = await LocalHub.start("mem:", { tokens: { authenticate } });
+  const [cookie] = (await login(hub.url, { authorization: `Bearer ${token}` }))?.split(";") ?? [];
+  using peer = await RawWebSocket.connect(hub.port, { headers: { cookie } });
+  await peer.subscribe("a");
 });
