@@ -6,4 +6,5 @@
  */
 export type { Context } from "npm:hono@^4.13.0";
 export { Hono } from "npm:hono@^4.13.0/tiny";
+export { parseAccept } from "npm:hono@^4.13.0/utils/accept";
 export { parse as parseCookies, serialize as serializeCookie } from "npm:hono@^4.13.0/utils/cookie";

@@ -4,6 +4,7 @@
  * @module
  */
 import { createSizedResponse } from "./app.ts";
+import { parseAccept } from "./hono.ts";
 
 /** The content codings, the smaller one first. Without TLS, browsers accept Brotli only from their own machine. */
 const ENCODINGS = ["br", "gzip"] as const;
@@ -30,7 +31,9 @@ export function createFileHandler(
     if (matchesEntityTag(tag, request.headers.get("if-none-match") ?? undefined)) {
       return new Response(null, { status: 304, headers: caching });
     }
-    const encoding = ENCODINGS.find((name) => acceptsEncoding(request, name));
+    // Browsers list gzip first, so the order of the server counts.
+    const accepted = parseAccept(request.headers.get("accept-encoding")?.toLowerCase() ?? "");
+    const encoding = ENCODINGS.find((name) => accepted.some(({ type, q }) => type === name && q > 0));
     return createSizedResponse(bodies[encoding ?? "identity"], {
       headers: { ...headers, ...caching, ...encoding && { "content-encoding": encoding } },
     });
@@ -48,11 +51,4 @@ async function encodeFile(text: string, brotli: Uint8Array | undefined) {
   const br = brotli ?? brotliCompressSync(identity, { params: { [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY } });
   const digest = new DataView(await crypto.subtle.digest("SHA-256", identity));
   return { bodies: { identity, br, gzip: gzipSync(identity) }, tag: digest.getBigUint64(0).toString(36) };
-}
-
-function acceptsEncoding({ headers }: Request, encoding: string): boolean {
-  return (headers.get("accept-encoding") ?? "").toLowerCase().split(",").some((coding) => {
-    const [name, weight = "q=1"] = coding.split(";").map((part) => part.trim());
-    return name === encoding && Number(weight.slice("q=".length)) > 0;
-  });
 }
