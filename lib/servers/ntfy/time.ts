@@ -9,15 +9,14 @@ import { formatEpochMs } from "../../platform/time/clock.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
 import { normalizeTime, parseTime, restoreOffsetSign, YEAR_10000_MS } from "../../platform/time/parse.ts";
 import { getLocalTimeZone } from "../../platform/time/zone.ts";
+import { findTimes } from "./chrono.ts";
 import { NtfyError } from "./error.ts";
 
-/** Maximum characters of a time. A longer text would make the expression below slow. */
-const MAX_CHARACTERS = 64;
-
-/** A day, a time of day, or both. */
-const DAY_AND_TIME = /^(?:([a-z]{3,}),? *)?(?:(?:at )?(\d\d?)(?::([0-5]\d))? *(?:([ap])m)?)?$/;
-
-const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
+/**
+ * The texts that the library may read. A longer one could make its expressions slow. It would guess the order of a date
+ * such as `5/1`, and move `last Monday` into the future.
+ */
+const WORDS_PATTERN = /^(?=[a-z\d ,:]{1,64}$)(?!.*\b(?:last|past)\b)/;
 
 /**
  * Reads when to publish a message. A time of day is in the zone of the server.
@@ -59,27 +58,16 @@ function parseUnixTime(text: string): number | undefined {
   return /^\d{1,11}$/.test(text) ? Number(text) * 1000 : undefined;
 }
 
-/** Returns the next moment that has a day and a time of day, in milliseconds since 1970. */
+/** Returns the next moment that some words describe, in milliseconds since 1970. */
 function parseNextOccurrence(text: string, now: Date): number | undefined {
-  const match = text.length > MAX_CHARACTERS ? null : DAY_AND_TIME.exec(text);
-  if (match === null || getLocalTimeZone() === undefined) return undefined;
-  const [, day, hour, minute, meridiem] = match;
-  const days = day === undefined ? 0 : countDaysUntil(day, now);
-  if (days === undefined) return undefined;
-  const next = new Date(now);
-  next.setDate(now.getDate() + days);
-  if (hour === undefined) return next.getTime();
-  // A number alone may be meant as a day of the month.
-  if ((minute ?? meridiem) === undefined || Number(hour) > (meridiem === undefined ? 23 : 12)) return undefined;
-  const hours = meridiem === undefined ? Number(hour) : Number(hour) % 12 + (meridiem === "p" ? 12 : 0);
-  next.setHours(hours, Number(minute ?? 0), 0, 0);
-  if (next <= now) next.setDate(next.getDate() + 1);
+  if (!WORDS_PATTERN.test(text) || getLocalTimeZone() === undefined) return undefined;
+  const [found] = findTimes(text, now, { forwardDate: true });
+  // The library also finds a time within other words, and a period.
+  if (found?.text !== text || found.end) return undefined;
+  const next = found.date();
+  if (!found.start.isCertain("weekday") || found.start.isCertain("day")) return next.getTime();
+  // In ntfy, a weekday is never today, and a weekday alone keeps the time of day.
+  if (next.toDateString() === now.toDateString()) next.setDate(next.getDate() + 7);
+  if (/^[a-z]+$/.test(text)) next.setHours(now.getHours(), now.getMinutes(), now.getSeconds());
   return next.getTime();
-}
-
-/** Returns the days until the next weekday with a name, 1 to 7; `undefined` if the word is not a day. */
-function countDaysUntil(day: string, now: Date): number | undefined {
-  if (day === "tomorrow") return 1;
-  const weekday = WEEKDAYS.findIndex((name) => name.startsWith(day));
-  return weekday < 0 ? undefined : (weekday - now.getDay() + 7) % 7 || 7;
 }

@@ -141,6 +141,7 @@ export const ALIKE: Cases = {
     `${HOUR + 12}:15`,
     "tomorrow",
     "tomorrow, 3pm",
+    "tomorrow at noon",
   ),
   "delays as weekdays": each(
     "at",
@@ -267,7 +268,7 @@ export const REFUSED: Readonly<Record<string, readonly Difference[]>> = {
     .map((path) => [send(`GET /TOPIC/${path}`), 200, 403, /by GET without a token/]),
   "the Matrix gateway": [[send("GET /_matrix/push/v1/notify"), 200, 404, /no Matrix gateway/]],
   "accounts": [[send("POST /v1/account/token"), 404, 403, /no accounts/]],
-  "other delays in words": [[post({ at: "tomorrow at noon" }), 200, 400, /cannot delay .* "tomorrow, 10am"/]],
+  "a delay among other words": [[post({ at: "call me tomorrow" }), 200, 400, /cannot delay .* "tomorrow, 10am"/]],
   "a line break in a title": [[json({ title: "one\ntwo" }), 200, 400, /title has a line break/]],
   "scheduled messages in a stream": [[send("GET /TOPIC/json?since=all&sched=1"), 200, 400, /scheduled .* poll=1/]],
   "a push message that ntfy would cut": [[post({ up: "1" }, "x".repeat(5000)), 200, 413, /UnifiedPush/]],
