@@ -51,6 +51,11 @@ Deno.test("ollie pub and ollie sub load no package from the bundle", () => {
   assert.deepEqual(["lib-backends-nats-mod.js", "lib-backends-redis-mod.js"].map(hasPackage), [true, true]);
 });
 
+Deno.test("a command with a table loads no package before it knows that it writes to a terminal", () => {
+  assert.equal(readLoadedFiles("lib-cli-commands-topics.js").join().includes("// npm:"), false);
+  assert.equal(readLoadedFiles("lib-cli-output-string_width.js").join().includes("// npm:string-width"), true);
+});
+
 /** Starts the bundle after a script that changes the runtime. */
 function startWithPreload(script: string, ...args: readonly string[]): Running {
   const preload = `--preload=data:text/javascript;base64,${btoa(script)}`;

@@ -24,8 +24,8 @@ import { getBackendOptions, readBusOptions } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { importSqlite } from "../options/sqlite.ts";
+import { ProgressBar } from "../output/progress.ts";
 import { print } from "../output/stdout.ts";
-import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
 import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 

@@ -17,8 +17,9 @@ import { readOptionalEnv } from "../options/environment.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
+import { ProgressBar } from "../output/progress.ts";
 import { print } from "../output/stdout.ts";
-import { pluralize, ProgressBar } from "../output/terminal.ts";
+import { pluralize } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { toSignalStatus, waitForSignal } from "../signals.ts";
 

@@ -14,8 +14,8 @@ import type { Command } from "../options/command.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { logLine } from "../output/failure.ts";
+import { TerminalHint } from "../output/progress.ts";
 import { printResult } from "../output/stdout.ts";
-import { TerminalHint } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { HEADER_OPTION, parseHeaders } from "./pub/mod.ts";
 

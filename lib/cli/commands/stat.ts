@@ -15,8 +15,8 @@ import { requireBus } from "../options/missing_bus.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { countByReplay, type EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
+import { ProgressBar } from "../output/progress.ts";
 import { printResult } from "../output/stdout.ts";
-import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {

@@ -1,5 +1,5 @@
 /**
- * Output for people at a terminal: tables, text that is updated in place, and a progress bar.
+ * Output for people at a terminal: tables, and text that is updated in place.
  *
  * @module
  */
@@ -8,7 +8,12 @@ import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
-import { logLine } from "./failure.ts";
+import { importModule } from "../modules.ts";
+
+/** Counts the columns of a text, such as 4 for `東京`. The library takes 40 ms to load, and a pipe gets no columns. */
+const { measureWidth } = Deno.stdout.isTerminal()
+  ? await importModule<typeof import("./string_width.ts")>(new URL("./string_width.ts", import.meta.url))
+  : { measureWidth: (text: string) => text.length };
 
 /** The columns of a table by their headings. Numbers stand at the right of their column. */
 export type Columns = Readonly<Record<string, "text" | "number">>;
@@ -21,11 +26,22 @@ export type Columns = Readonly<Record<string, "text" | "number">>;
 export function formatAlignedTable(columns: Columns, rows: readonly (readonly string[])[]): string {
   const lines = [Object.keys(columns), ...rows.map((row) => row.map((cell) => toPrintable(toSingleLine(cell))))];
   const kinds = Object.values(columns);
-  const widths = kinds.map((_, column) => lines.reduce((maxWidth, line) => Math.max(maxWidth, line[column].length), 0));
+  const widths = kinds.map((_, column) => lines.reduce((max, line) => Math.max(max, measureWidth(line[column])), 0));
   return lines.map((line) => {
-    const cells = line.map((cell, i) => kinds[i] === "number" ? cell.padStart(widths[i]) : cell.padEnd(widths[i]));
+    const cells = line.map((cell, column) => {
+      const padding = " ".repeat(widths[column] - measureWidth(cell));
+      return kinds[column] === "number" ? padding + cell : cell + padding;
+    });
     return `${cells.join("  ").trimEnd()}\n`;
   }).join("");
+}
+
+/** Cuts a line to a number of columns, the last of which is then `…`. It splits no character. */
+export function truncateToWidth(line: string, maxWidth: number): string {
+  if (measureWidth(line) <= maxWidth) return line;
+  let width = 0;
+  const characters = Iterator.from(new Intl.Segmenter().segment(line));
+  return `${line.slice(0, characters.find(({ segment }) => (width += measureWidth(segment)) >= maxWidth)?.index)}…`;
 }
 
 /**
@@ -94,98 +110,6 @@ export async function watchText(read: () => Promise<string>): Promise<never> {
     });
     display.scheduleRedraw();
     await sleep(POLL_INTERVAL_MS);
-  }
-}
-
-/** Delay before the bar appears, and between two updates, in milliseconds. */
-const PROGRESS_DELAY_MS = 1000;
-const PROGRESS_INTERVAL_MS = 100;
-
-/** Width of the bar, in characters. */
-const BAR_WIDTH = 30;
-
-/** Clears the line of the cursor. */
-const CLEAR_LINE = "\r\x1b[K";
-
-/** A line with the progress on standard error, if that is a terminal. Disposing of the bar removes it for good. */
-export class ProgressBar implements Disposable {
-  readonly #isTerminal = Deno.stderr.isTerminal();
-  #nextDrawAt = performance.now() + PROGRESS_DELAY_MS;
-  #isDrawn = false;
-
-  /**
-   * Shows the progress of an activity.
-   *
-   * @param activity the name of the activity, such as `reading`
-   * @param done number of items done
-   * @param total total number of items, if known
-   */
-  show(activity: string, done: number, total: number | undefined): void {
-    if (!this.#isTerminal || performance.now() < this.#nextDrawAt) return;
-    this.#nextDrawAt = performance.now() + PROGRESS_INTERVAL_MS;
-    this.#isDrawn = true;
-    const count = done.toLocaleString("en");
-    if (total === undefined) return writeStderr(`${CLEAR_LINE}${activity} ${count}`);
-    const fraction = total === 0 ? 1 : Math.min(1, done / total);
-    const bar = "#".repeat(Math.round(fraction * BAR_WIDTH)).padEnd(BAR_WIDTH, ".");
-    writeStderr(
-      `${CLEAR_LINE}${activity} [${bar}] ${Math.floor(fraction * 100)}% ${count} of ${total.toLocaleString("en")}`,
-    );
-  }
-
-  /** Returns the options with which a bus shows its progress here, and writes its warnings in place of the bar. */
-  toBusOptions(commandName: string): { onProgress: ProgressBar["show"]; log(message: string): void } {
-    return {
-      onProgress: this.show.bind(this),
-      log: (message) => {
-        this.#clear();
-        logLine(commandName, message, { level: "warning" });
-      },
-    };
-  }
-
-  [Symbol.dispose](): void {
-    this.#nextDrawAt = Infinity;
-    this.#clear();
-  }
-
-  #clear(): void {
-    if (this.#isDrawn) writeStderr(CLEAR_LINE);
-    this.#isDrawn = false;
-  }
-}
-
-function writeStderr(text: string): void {
-  try {
-    writeAllSync(Deno.stderr, text);
-  } catch {
-    // Standard error is closed.
-  }
-}
-
-/** Time after which a user wonders why nothing happens, in milliseconds. */
-const HINT_DELAY_MS = 300;
-
-/** One message on standard error, for a user who reads the output on a terminal. A script gets none. */
-export class TerminalHint {
-  readonly #commandName: string;
-  #shouldShow = Deno.stdout.isTerminal() && Deno.stderr.isTerminal();
-
-  constructor(commandName: string) {
-    this.#commandName = commandName;
-  }
-
-  /** Writes a message, unless this instance has written one. */
-  show(message: string): void {
-    if (this.#shouldShow) logLine(this.#commandName, message);
-    this.#shouldShow = false;
-  }
-
-  /** Writes a message after a moment, unless the caller has disposed the result by then. */
-  showAfterDelay(message: string): Disposable | undefined {
-    if (!this.#shouldShow) return undefined;
-    const timer = setTimeout(() => this.show(message), HINT_DELAY_MS);
-    return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 }
 

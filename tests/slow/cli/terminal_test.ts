@@ -98,6 +98,24 @@ Deno.test("ollie sub escapes the fields of a template on a terminal", async () =
   assert.equal(await onTerminal('events -f "{topic} {payload}" "$BUS"', { BUS: directory.path }), `n ${IN_LINE}\n`);
 });
 
+Deno.test("the columns of a table line up when a cell has wide or combining characters", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const widths = { "weather": 7, "天気.東京": 9, "q\u0307": 1, "🌧️": 2 };
+  for (const topic of Object.keys(widths)) await bus.publish(topic, "1");
+  const table = await onTerminal('topics "$BUS"', { BUS: directory.path });
+  for (const [topic, width] of Object.entries(widths)) {
+    assert(table.includes(`\n${topic}${" ".repeat(9 - width)}       1  2`), `${topic} in\n${table}`);
+  }
+});
+
+Deno.test("ollie jobs list cuts a payload of wide characters to the width of its column", async () => {
+  using directory = temporaryDirectory();
+  await ollie(["pub", "-d", "東".repeat(30), directory.path, "city"]);
+  await ollie(["work", "--drain", "--all", "--retries", "0", "-g", "g", directory.path, "--", "false"]);
+  assert.match(await onTerminal('jobs list "$BUS" g', { BUS: directory.path }), / 東{19}… /);
+});
+
 Deno.test("ollie topics --watch updates its table when events are published", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -40,7 +40,7 @@ import { CorruptDatabaseError, isCorrupt } from "../../../platform/sqlite/sqlite
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
-import { ProgressBar } from "../../output/terminal.ts";
+import { ProgressBar } from "../../output/progress.ts";
 import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 import type { Account, SystemFacts, Usage } from "./system_facts.ts";
 
