@@ -26,6 +26,7 @@ import {
   removeQuietly,
   SETGID_BIT,
 } from "../../platform/files/writer.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { hasCode, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type FileInfo, hasPermission } from "../../platform/runtime/system.ts";
 import { checkFence } from "../store/move/fence.ts";
@@ -48,7 +49,7 @@ export const NO_COLONS_REASON =
 const MAX_CHECKED_DIRECTORIES = 1000;
 
 /** The directories whose paths were checked. A bus may appear late, or be removed and created by another user. */
-const checkedDirectories = new Set<string>();
+const checkedDirectories = new BoundedMap<string, true>(MAX_CHECKED_DIRECTORIES);
 
 /**
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
@@ -72,8 +73,7 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
     confirmPath(busPath);
     // Only root refuses a subdirectory that others can change.
     if (!caller.isConfined && !caller.uid && (info.uid !== 0 || isSharedDirectory(info))) checkPath(path);
-    if (checkedDirectories.size >= MAX_CHECKED_DIRECTORIES) checkedDirectories.clear();
-    checkedDirectories.add(key);
+    checkedDirectories.set(key, true);
   }
   return info;
 }

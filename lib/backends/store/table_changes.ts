@@ -8,6 +8,7 @@ import type { SQLInputValue } from "node:sqlite";
 import { hasPassed } from "../../core/event/headers.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import {
   EventTable,
@@ -220,14 +221,15 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
 
   #getWriteCache(): WriteCache {
     const version = this.database.readVersion();
-    if (this.#writeCache?.version !== version) this.#writeCache = { version, topicIds: new Map() };
+    if (this.#writeCache?.version !== version) {
+      this.#writeCache = { version, topicIds: new BoundedMap(MAX_CACHED_TOPICS) };
+    }
     return this.#writeCache;
   }
 
   /** Returns the ids of the topics of some events, and adds the new ones. */
   #internTopics(events: readonly { readonly topic: string }[]): number[] {
     const { topicIds } = this.#getWriteCache();
-    if (topicIds.size > MAX_CACHED_TOPICS) topicIds.clear();
     return events.map(({ topic }) => {
       let id = topicIds.get(topic);
       if (id !== undefined) return id;

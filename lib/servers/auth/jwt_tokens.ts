@@ -8,6 +8,7 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import { createLocalJWKSet, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "./jose.ts";
@@ -58,12 +59,7 @@ export class JwtTokens implements TokenVerifier {
   readonly #options: JwtOptions;
   readonly #findKey: KeyFinder;
   readonly #secrets: readonly SharedSecret[];
-  readonly #cache = new Map<string, { readonly access: Access; readonly until: number }>();
-  /**
-   * Returns the cached tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the slots of
-   * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
-   */
-  readonly #evictionOrder = this.#cache.keys();
+  readonly #cache = new BoundedMap<string, { readonly access: Access; readonly until: number }>(MAX_CACHED_TOKENS);
 
   constructor(options: JwtOptions) {
     this.#options = options;
@@ -83,7 +79,6 @@ export class JwtTokens implements TokenVerifier {
       if (!JWT_PATTERN.test(token)) return undefined;
       const access = parseClaims(await this.#verifySignature(token), this.#options);
       this.#cache.set(token, { access, until: Math.min(access.expires ?? 0, Date.now() + CACHE_MS) });
-      if (this.#cache.size > MAX_CACHED_TOKENS) this.#cache.delete(this.#evictionOrder.next().value ?? "");
       return access;
     } catch (error) {
       if (error instanceof BusError) throw error;

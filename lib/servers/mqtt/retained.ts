@@ -11,6 +11,7 @@ import type { RawSubscription } from "../../core/bus/bus.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
@@ -35,6 +36,11 @@ const MAX_SEARCHED_ON_STREAM = 8;
 /** Maximum number of sent events that a connection remembers. Beyond it, a recent event may come twice. */
 const MAX_SENT_EVENTS = 1000;
 
+interface SentEvent {
+  readonly id: string;
+  readonly receivers: WeakSet<SessionSubscription>;
+}
+
 /** The searches for retained events of one connection. */
 export class RetainedSender implements Sender {
   readonly #client: ConnectedClient;
@@ -47,7 +53,7 @@ export class RetainedSender implements Sender {
   #recentSinceMs = 0;
   #earlyEvents = new Map<string, LiveEvent>();
   /** The recent events that a search has sent, by their topics. The feed may offer them again. */
-  readonly #sentEvents = new Map<string, { readonly id: string; readonly receivers: WeakSet<SessionSubscription> }>();
+  readonly #sentEvents = new BoundedMap<string, SentEvent>(MAX_SENT_EVENTS);
   #isRunning = false;
   #query: RawSubscription | undefined;
   /** Retries the event that backpressure has blocked. */
@@ -215,10 +221,7 @@ export class RetainedSender implements Sender {
     for (const { retained } of session.storage ? subscriptions.filter(isExact) : []) {
       if (retained !== undefined) retained.lastExact = { id, time };
     }
-    if (isRecent) {
-      const [oldestTopic] = this.#sentEvents.set(topic, { id, receivers: new WeakSet(subscriptions) }).keys();
-      if (this.#sentEvents.size > MAX_SENT_EVENTS) this.#sentEvents.delete(oldestTopic);
-    }
+    if (isRecent) this.#sentEvents.set(topic, { id, receivers: new WeakSet(subscriptions) });
     return true;
   }
 }

@@ -15,6 +15,7 @@ import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { readRegularFile } from "../../../platform/files/regular_file.ts";
 import { probeUserId } from "../../../platform/files/writer.ts";
+import { BoundedMap } from "../../../platform/runtime/bounded_map.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { isOutOfDescriptors, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
@@ -45,7 +46,7 @@ export class CompletePublisher extends DirectoryPublisher {
   readonly #clock: Clock;
   readonly #copySeries = new CopySeries();
   /** The last nanosecond that stood in for a time and topic, so that each row of an import need not try all others. */
-  readonly #shiftedTimes = new Map<string, bigint>();
+  readonly #shiftedTimes = new BoundedMap<string, bigint>(MAX_SHIFTED_TIMES);
 
   constructor(path: string | PinnedPath, options: DirectoryPublisherOptions & { readonly log?: Log } = {}) {
     const { clock = systemClock, log } = options;
@@ -138,7 +139,6 @@ export class CompletePublisher extends DirectoryPublisher {
         if (timeNs > (lastNs ?? ownTimeNs) && isTimeSliceOver()) yield undefined;
         continue;
       }
-      if (this.#shiftedTimes.size >= MAX_SHIFTED_TIMES) this.#shiftedTimes.clear();
       if (timeNs > ownTimeNs) this.#shiftedTimes.set(series, timeNs);
       yield name;
     }

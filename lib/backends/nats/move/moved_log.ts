@@ -7,6 +7,7 @@
 import type { Entry } from "../../../core/bus/subscription/log.ts";
 import { RawEvent } from "../../../core/event/event.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
+import { BoundedMap } from "../../../platform/runtime/bounded_map.ts";
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
 import type { Offset } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
@@ -23,7 +24,7 @@ export class MovedLog {
   readonly #stream: Stream;
   readonly #archive: MoveArchive;
   /** The documents by name, the last used one last. */
-  readonly #cache = new Map<string, Promise<unknown>>();
+  readonly #cache = new BoundedMap<string, Promise<unknown>>(MAX_CACHED_DOCUMENTS);
 
   constructor(stream: Stream, end: MoveEnd) {
     this.end = end;
@@ -40,10 +41,7 @@ export class MovedLog {
     const readCached = () => {
       // The name of a document decides its type.
       const reading = this.#cache.get(name) as Promise<Documents[Name] | undefined> ?? this.#archive.read(name);
-      this.#cache.delete(name);
       this.#cache.set(name, reading);
-      const [oldest] = this.#cache.keys();
-      if (this.#cache.size > MAX_CACHED_DOCUMENTS) this.#cache.delete(oldest);
       reading.catch(() => this.#cache.delete(name));
       return reading;
     };

@@ -25,6 +25,7 @@ import { computeJobBackoffMs } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { toSingleLine } from "../../../platform/encoding/printable.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
+import { BoundedMap } from "../../../platform/runtime/bounded_map.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
@@ -67,7 +68,7 @@ export class JobHandler {
   readonly #handlerConfig: Handler;
   readonly #context: HandlerContext;
   /** Number of temporary failures in a row, by event. The group does not count them. */
-  readonly #temporaryFailures = new Map<string, number>();
+  readonly #temporaryFailures = new BoundedMap<string, number>(MAX_TRACKED_JOBS);
   readonly #warn = throttleLog((message) => logLine("ollie work", message));
 
   constructor(handler: Handler, context: HandlerContext) {
@@ -185,11 +186,7 @@ export class JobHandler {
   /** Returns the time until the next attempt after a temporary failure. It grows as after any other failure. */
   #nextDelay(id: string): number {
     const count = (this.#temporaryFailures.get(id) ?? 0) + 1;
-    this.#temporaryFailures.delete(id);
     this.#temporaryFailures.set(id, count);
-    // Evict the oldest entry: jobs that other workers finish would otherwise stay in the map.
-    const [oldest] = this.#temporaryFailures.keys();
-    if (this.#temporaryFailures.size > MAX_TRACKED_JOBS) this.#temporaryFailures.delete(oldest);
     return computeJobBackoffMs(count, { ...this.#handlerConfig.options, retries: Infinity }) ?? 0;
   }
 
