@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { toAbsolutePath } from "../../platform/files/paths.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
@@ -220,10 +221,10 @@ export function reloadOnChange(
   let loadedVersions = readFileVersions(paths);
   let polledVersions = loadedVersions;
   // Read one after another. If two reads overlapped, the older contents could replace the newer ones.
-  let pendingReload = Promise.resolve();
+  const reloads = new SingleFlight();
   const queueReload = () => {
     loadedVersions = polledVersions = readFileVersions(paths);
-    pendingReload = pendingReload.then(reload).catch((error) => {
+    reloads.runExclusive(async () => await reload()).catch((error) => {
       logReloadFailure(commandName, error);
       loadedVersions = "unread";
     });

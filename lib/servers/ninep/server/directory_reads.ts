@@ -9,6 +9,7 @@
  * @module
  */
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
+import type { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import type { MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { encodeDirent, encodeStat } from "../../../protocols/ninep/codec.ts";
@@ -25,28 +26,11 @@ const ENTRY_BYTES = 1024;
  */
 const PAGE_BYTES = 64 * 1024;
 
-/**
- * Lets one directory of a connection be listed at a time. If 16,384 fids had a page each, that would take gigabytes,
- * and no listing would end much earlier than the last one.
- */
-export class ListingMutex {
-  #lastRelease = Promise.resolve();
-
-  /** Waits until no other directory is being listed. Returns a function that releases the mutex. */
-  async acquire(): Promise<() => void> {
-    const before = this.#lastRelease;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#lastRelease = promise;
-    await before;
-    return resolve;
-  }
-}
-
 /** The reads of one fid. It answers them in the order in which they came. */
 export class DirectoryReads implements OpenFile, MemoryOwner {
   readonly #directory: Directory;
   readonly #openMode: OpenMode;
-  readonly #mutex: ListingMutex;
+  readonly #mutex: SingleFlight;
   /** The unanswered reads, in order. */
   readonly #pendingReads = new Set<ReadRequest>();
   #isAnswering = false;
@@ -63,9 +47,10 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
 
   /**
    * @param openMode the mode in which the directory was opened
-   * @param mutex serializes the listings of the connection
+   * @param mutex lets one directory of the connection be listed at a time. If 16,384 fids had a page each, that would
+   *   take gigabytes, and no listing would end much earlier than the last one
    */
-  constructor(directory: Directory, openMode: OpenMode, mutex: ListingMutex) {
+  constructor(directory: Directory, openMode: OpenMode, mutex: SingleFlight) {
     this.#directory = directory;
     this.#openMode = openMode;
     this.#mutex = mutex;
@@ -74,7 +59,11 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   /** Answers with the next entries, or with the first ones if the offset is 0. */
   read(request: ReadRequest): void {
     this.#pendingReads.add(request);
-    if (!this.#isAnswering) this.#answerAll();
+    if (this.#isAnswering) return;
+    this.#isAnswering = true;
+    this.#openMode.memory.release(this);
+    if ("list" in this.#directory.entries) this.#mutex.runExclusive(() => this.#answerAll());
+    else this.#answerAll();
   }
 
   /** Drops a read. The next one may have the same offset. */
@@ -99,12 +88,8 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
 
   /** Answers the waiting reads. Those of a directory that does not change are answered before the call returns. */
   async #answerAll(): Promise<void> {
-    this.#isAnswering = true;
-    this.#openMode.memory.release(this);
     for (const request of this.#pendingReads) {
-      const unlock = "list" in this.#directory.entries ? await this.#mutex.acquire() : undefined;
       try {
-        if (!this.#pendingReads.has(request)) continue;
         if (request.offset === 0n || request.offset !== this.#offset) this.#restartListing(request.offset);
         if (this.#listing !== undefined) await this.#fillPage(request.count);
         const backpressure = request.backpressure();
@@ -115,8 +100,6 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
         request.answer(data);
       } catch (error) {
         if (this.#pendingReads.delete(request)) request.fail(error);
-      } finally {
-        unlock?.();
       }
     }
     this.#isAnswering = false;

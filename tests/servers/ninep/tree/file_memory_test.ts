@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { SingleFlight } from "../../../../lib/platform/async/single_flight.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { Errno } from "../../../../lib/protocols/ninep/error.ts";
-import { DirectoryReads, ListingMutex } from "../../../../lib/servers/ninep/server/directory_reads.ts";
+import { DirectoryReads } from "../../../../lib/servers/ninep/server/directory_reads.ts";
 import { createEventFile } from "../../../../lib/servers/ninep/tree/event_file.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
 import type { Directory, File, OpenFile, OpenMode } from "../../../../lib/servers/ninep/tree/file.ts";
@@ -168,7 +169,7 @@ Deno.test("a listing that was dropped for others must begin again", async () => 
     },
   };
   const stat = createStat({ name: "/", permissions: 0o555, isDirectory: true, path: 0n, seconds: 0 });
-  const [first, second] = [0, 1].map(() => new DirectoryReads({ stat, entries }, how(memory), new ListingMutex()));
+  const [first, second] = [0, 1].map(() => new DirectoryReads({ stat, entries }, how(memory), new SingleFlight()));
   const { length } = await read(first, 100);
   assert.match(await read(second, 100), /a/);
   await assert.rejects(read(first, 100, BigInt(length)), { message: "bad offset in directory read" });
@@ -225,7 +226,7 @@ Deno.test("the directory of work groups does not look at their jobs", async () =
   await jobs.ready;
   bus.groups.list = () => Promise.reject(new Error("it looks at the jobs"));
   const work = new EventTree(bus).root.entries.get("work") as Directory;
-  const reads = new DirectoryReads(work, how(new MemoryBudget(1_000_000)), new ListingMutex());
+  const reads = new DirectoryReads(work, how(new MemoryBudget(1_000_000)), new SingleFlight());
   assert.match(await read(reads, 100), /\0g/);
   reads.close();
 });
