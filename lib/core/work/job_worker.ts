@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { sleep, waitForAbort } from "../../platform/async/timers.ts";
+import { computeBackoffMs, sleep, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { captureAsyncContext } from "../../platform/runtime/node.ts";
@@ -126,16 +126,15 @@ export class JobWorker {
   async #waitUntilDrained(check: () => Promise<DrainStatus | undefined>): Promise<number | undefined> {
     await this.ready;
     const { signal } = this.#closing;
-    const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
     // The next check is due at a time, or once this worker has taken as many jobs as were left.
     let due = { at: 0, takenCount: 0 };
     let lastDurationMs = 0;
-    for (let delayMs: number = minDelayMs; !signal.aborted;) {
+    for (let idlePolls = 0; !signal.aborted;) {
       await Promise.all(this.#running);
       const countBefore = this.#takenCount;
       const isIdle = () =>
         this.#takenCount === countBefore && this.#running.size === 0 && !this.#batches?.hasJobs && !signal.aborted;
-      await sleep(delayMs, signal);
+      await sleep(computeBackoffMs(idlePolls, ...DRAIN_POLL_RANGE_MS), signal);
       const startedAt = realTime.now();
       if (isIdle() && (startedAt >= due.at || countBefore >= due.takenCount)) {
         const status = await check().catch(ignoreRetryable);
@@ -147,7 +146,7 @@ export class JobWorker {
         due = { at, takenCount: countBefore + (status && "unfinished" in status ? status.unfinished : 0) };
         lastDurationMs = durationMs;
       }
-      delayMs = isIdle() ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
+      idlePolls = isIdle() ? idlePolls + 1 : 0;
     }
   }
 

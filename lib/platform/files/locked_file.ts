@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { computeBackoffMs, sleep } from "../async/timers.ts";
 import { createSystemError, isSystemError } from "../runtime/errors.ts";
 import { hasPermission, isDeno, type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
@@ -14,8 +15,8 @@ import { copyPermissions, createLockFile, type Permissions, writeFileAtomically 
 /** Default time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_TIMEOUT_MS = 500;
 
-/** Maximum time between two tries to lock a file, in milliseconds. */
-const MAX_RETRY_DELAY_MS = 100;
+/** First and longest time between two tries to lock a file, in milliseconds. */
+const RETRY_RANGE_MS = [0.5, 64] as const;
 
 /**
  * Opens and locks a file.
@@ -131,9 +132,7 @@ async function lockWithTimeout(tryLock: () => boolean, timeoutMs: number): Promi
   const deadline = realTime.now() + timeoutMs;
   for (let tries = 0; !tryLock(); tries++) {
     if (realTime.now() >= deadline) return false;
-    await new Promise<void>((resolve) =>
-      realTime.setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_DELAY_MS, 2 ** tries))
-    );
+    await sleep(computeBackoffMs(tries, ...RETRY_RANGE_MS));
   }
   return true;
 }

@@ -17,13 +17,14 @@ import { isAnswer, isLost, type JobAction, type RawJob, type SettleResult } from
 import { toLostWorkerOutcome } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
+import { computeBackoffMs } from "../../platform/async/timers.ts";
 import type { Visitor } from "../auth/visitor.ts";
 
 /**
  * Time for which a job waits after a client could not read it, in milliseconds. It doubles with each such job in a row:
  * perhaps no other worker may read them either.
  */
-const FORBIDDEN_JOB_DELAY_MS = { first: 10, longest: 10_000 };
+const FORBIDDEN_JOB_DELAY_MS = [10, 10_000] as const;
 
 /** The client of a server, which runs the jobs in a process of its own. */
 export interface JobClient {
@@ -108,14 +109,13 @@ export class JobSession {
    * @throws {BusError} If the worker cannot continue.
    */
   async take(signal?: AbortSignal): Promise<TakenJob | undefined> {
-    const { first, longest } = FORBIDDEN_JOB_DELAY_MS;
-    for (let delayMs = first; !signal?.aborted; delayMs = Math.min(2 * delayMs, longest)) {
+    for (let skipped = 0; !signal?.aborted; skipped++) {
       const job = await this.#nextJob(signal);
       if (job === undefined) break;
       if (isLost(job)) continue;
       const mayRead = this.#client.visitor?.mayRead(job.topic, job.payload) ?? true;
       if (mayRead) return { name: this.#registerJob(job.withoutPayload()), job };
-      await job.release({ delayMs });
+      await job.release({ delayMs: Math.ceil(computeBackoffMs(skipped, ...FORBIDDEN_JOB_DELAY_MS)) });
     }
     return undefined;
   }

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { sleep } from "../../../platform/async/timers.ts";
+import { computeBackoffMs, sleep } from "../../../platform/async/timers.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import type { ChildProcess, ChildProcesses } from "./children.ts";
@@ -243,7 +243,6 @@ function tryLock(socket: Descriptor, name: string): boolean {
  */
 async function terminateProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
   const start = performance.now();
-  const [minDelayMs, maxDelayMs] = POLL_RANGE_MS;
   for (let polls = 0, isKilled = false;; polls++) {
     const pids = await find();
     if (pids === undefined) return true;
@@ -253,7 +252,7 @@ async function terminateProcesses(find: () => number[] | undefined | Promise<num
     // Send SIGTERM only on the first poll: a later process may belong to another one's cleanup.
     const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : polls === 0 ? ["SIGTERM", "SIGCONT"] : [];
     for (const signal of signals) for (const pid of pids) sendSignal(pid, signal);
-    await sleep(Math.min(maxDelayMs, minDelayMs * 2 ** polls));
+    await sleep(computeBackoffMs(polls, ...POLL_RANGE_MS));
   }
 }
 
