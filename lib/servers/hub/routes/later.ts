@@ -22,7 +22,7 @@ import {
   GET_DELAYED_PAGE,
   LIST_DELAYED,
 } from "../api/events.ts";
-import { createJsonResponse, type Router } from "./router.ts";
+import { createTypedResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
 
 /** Number of events that a list formats in one step. */
@@ -36,7 +36,7 @@ export function addDelayedRoutes(router: Router): void {
   router.add(LIST_DELAYED, listDelayed);
   router.add(GET_DELAYED_PAGE, async (context, { query }) => {
     const page = await readPage(context, query);
-    return createJsonResponse<typeof DELAYED_PAGE>(page);
+    return createTypedResponse<typeof DELAYED_PAGE>(page);
   });
   router.add(GET_DELAYED, (context, { query }) => readDelayed(context, query.id));
   router.add(CANCEL_DELAYED, async (context, { query: { id, topic, key } }) => {
@@ -64,7 +64,7 @@ async function readDelayed(context: RequestContext, id: string): Promise<Respons
   const event = await readVisibleEvent(context, id);
   if (event === undefined) throw createNotFoundError("read", id);
   const { time, topic, payload, headers, via } = event;
-  return createJsonResponse<typeof DELAYED_DETAILS>({
+  return createTypedResponse<typeof DELAYED_DETAILS>({
     id,
     time,
     topic,

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
+import { createJsonResponse } from "../../http/json_response.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
 import { type Input, type Operation, parseInput } from "../api/operation.ts";
 import type { Output } from "../api/schemas.ts";
@@ -79,8 +79,6 @@ function readPathParameters({ req }: Context): Record<string, string> {
 }
 
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */
-export function createJsonResponse<Schema extends GenericSchema = never>(
+export const createTypedResponse: <Schema extends GenericSchema = never>(
   value: Output<Schema> | readonly Output<Schema>[],
-): Response {
-  return createUncachedResponse(`${formatPortableJson(value)}\n`, "application/json");
-}
+) => Response = createJsonResponse;
