@@ -7,12 +7,7 @@
  */
 import { signal } from "@preact/signals";
 import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
-import {
-  classifyHttpRefusal,
-  formatHttpRefusal,
-  type HubResponse,
-  sendHubRequest,
-} from "../backends/hub/http_request.ts";
+import { checkStatus, type HubResponse, sendHubRequest } from "../backends/hub/http_request.ts";
 import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
@@ -292,16 +287,6 @@ export class Connection {
     subscription.ready.then(() => wasConfirmed = true, () => {});
     return subscription;
   }
-}
-
-/**
- * Returns a response if it reports success.
- *
- * @throws {BusError} If it does not.
- */
-export function checkStatus(response: HubResponse): HubResponse {
-  if (response.status >= 200 && response.status < 300) return response;
-  throw new BusError(classifyHttpRefusal(response), formatHttpRefusal(response));
 }
 
 function formatLogin({ name, subscribe }: AccessInfo): string {

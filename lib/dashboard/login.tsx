@@ -7,18 +7,16 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { parseHubAddress } from "../backends/hub/address.ts";
-import { resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
+import { checkStatus, resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
-import { checkStatus, HUB_ADDRESS } from "./connection.ts";
+import { ANONYMOUS } from "../protocols/credentials.ts";
+import { HUB_ADDRESS } from "./connection.ts";
 import { connection, isRefused } from "./state.ts";
 import { Action, ActionButton, Outcome, useAction } from "./widgets/action.tsx";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
 
 const INVALID_TOKEN = "Authentication failed: the token is invalid, expired or revoked.";
-
-/** The name that a hub with tokens has for a client without one. */
-const ANONYMOUS = "anonymous";
 
 /** Whether an anonymous user has asked for the form. */
 const wantsLogin = signal(false);

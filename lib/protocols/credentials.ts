@@ -5,6 +5,9 @@
  */
 import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
+/** The name of all clients without a token, on a server that has tokens. No token can have it. */
+export const ANONYMOUS = "anonymous";
+
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
 export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { PARTIAL_RETRY_HEADER } from "../../core/work/rules.ts";
+import { PARTIAL_RETRY_HEADER, PartialRetryError } from "../../core/work/rules.ts";
 import {
+  BusError,
   classifyHttpStatus,
   ERROR_CODE_HEADER,
   type ErrorCode,
@@ -63,6 +64,23 @@ export function formatHttpRefusal({ status, code, text, tokenLength }: HubRespon
   if (status === 401 && tokenLength === 0) return `this hub requires a token; ${TOKEN_REMEDY}`;
   const tokenFault = code === undefined ? explainLongToken(status, tokenLength) : undefined;
   return tokenFault ?? (text.trimEnd() || `the answer was ${status}`);
+}
+
+/**
+ * Returns a response if it reports success.
+ *
+ * @param describe makes the error's message of the hub's reason
+ * @throws {BusError} If it does not.
+ */
+export function checkStatus(
+  response: HubResponse,
+  describe = (reason: string): ConstructorParameters<typeof BusError>[1] => reason,
+): HubResponse {
+  if (response.status >= 200 && response.status <= 299) return response;
+  const message = describe(formatHttpRefusal(response));
+  if (response.partialRetry === undefined) throw new BusError(classifyHttpRefusal(response), message);
+  const fields = new URLSearchParams(response.partialRetry);
+  throw new PartialRetryError(message, Number(fields.get("retried")), fields.get("reason") ?? "");
 }
 
 /** Returns the HTTP URL of a path below a hub's address, whether or not that ends with a slash. */

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { quoteStart } from "../../platform/runtime/options.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
 import { parseTime } from "../../platform/time/parse.ts";
 import { type JobAction, shortenReason } from "./job.ts";
@@ -11,9 +12,6 @@ import { type GroupStart, MAX_WORKER_NAME_LENGTH, type Rate, type RawWorkOptions
 
 /** Maximum time of a lease, in milliseconds. */
 const MAX_LEASE_MS = 24 * 3_600_000;
-
-/** Maximum characters of a wrong value that an error repeats. */
-const MAX_QUOTED_LENGTH = 100;
 
 /** The named values of one request. */
 export interface Fields {
@@ -205,7 +203,7 @@ export function parseField<Value>(fields: Fields, name: string, syntax: Syntax<V
   if (text === undefined) return undefined;
   const value = syntax.parse(text);
   if (value !== undefined) return value;
-  throw fields.refuse(name, `takes ${syntax.expected}, not ${JSON.stringify(text.slice(0, MAX_QUOTED_LENGTH))}`);
+  throw fields.refuse(name, `takes ${syntax.expected}, not ${quoteStart(text)}`);
 }
 
 function parseFields<Values>(fields: Fields, table: FieldTable<Values>): Partial<Values> {

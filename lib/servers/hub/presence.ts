@@ -7,10 +7,11 @@ import { runForAll } from "../../platform/async/fair_share.ts";
 import { finishSlicedTask, type SlicedTask } from "../../platform/async/sliced_task.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
+import { ANONYMOUS } from "../../protocols/credentials.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
-import { ANONYMOUS, formatClientName } from "../auth/access.ts";
+import { formatClientName } from "../auth/access.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { createFrame, type Frame } from "./delivery/frames.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
-import { isRecord } from "../../../platform/runtime/options.ts";
+import { isRecord, MAX_QUOTED_LENGTH } from "../../../platform/runtime/options.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { parseTime, resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../event/event.ts";
@@ -21,9 +21,6 @@ import {
   MAX_KEY_CHARACTERS,
   PRODUCER_EXPECTED,
 } from "./options.ts";
-
-/** Maximum characters of a wrong value that an error repeats. */
-const MAX_QUOTED_LENGTH = 100;
 
 /** The options that the fields of an event set. Its priority and its retention are among the headers. */
 export type EventOptions = Pick<

@@ -5,11 +5,9 @@
  * @module
  */
 import { HttpError } from "../../../platform/network/http_error.ts";
+import { quoteStart } from "../../../platform/runtime/options.ts";
 import type { Method } from "../../http/app.ts";
 import * as v from "./valibot.ts";
-
-/** Maximum characters of a wrong value that an error repeats. */
-const MAX_QUOTED_LENGTH = 100;
 
 /** Query parameters that libraries add by themselves: jQuery against caches, and `eventsource-polyfill` its options. */
 const IGNORED_PARAMETERS = ["_", "evs_buffer_size_limit"];
@@ -111,7 +109,7 @@ function formatQueryIssue(schema: ParameterSchema, { path, message }: v.GenericI
     const repeatable = names.find((name) => isRepeatable(schema, name));
     return `${name}= is there more than once; ${repeatable ? `only ${repeatable}= can be repeated` : "write it once"}`;
   }
-  return `${name}= takes ${message}, not ${JSON.stringify(String(value).slice(0, MAX_QUOTED_LENGTH))}`;
+  return `${name}= takes ${message}, not ${quoteStart(String(value))}`;
 }
 
 function parseHeaders(schema: ParameterSchema, headers: Headers): unknown {
