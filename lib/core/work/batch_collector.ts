@@ -12,7 +12,7 @@ import { type Jobs, MAX_WORKER_JOBS, type WorkerSettings } from "./work.ts";
 import { WorkerJobs } from "./worker_jobs.ts";
 
 /** Default time for which the first job of a batch waits for others, in milliseconds. */
-export const DEFAULT_BATCH_WAIT_MS = 1000;
+const DEFAULT_BATCH_WAIT_MS = 1000;
 
 /** Bytes of payloads at which a batch is full. */
 const MAX_BATCH_BYTES = MAX_PAYLOAD_BYTES;

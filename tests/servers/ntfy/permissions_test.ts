@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { ALL_PERMISSIONS } from "../../../lib/servers/auth/access.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { PUBLISH_ACTIONS, SUBSCRIBE_ACTIONS } from "../../../lib/servers/ntfy/server.ts";
 import {
   sendAndWait,
   sendDuringCall,
@@ -105,7 +104,5 @@ Deno.test("the table of permissions has a full row for each route of an ntfy ser
   await using bus = new MemoryBus();
   await using _ = serveNtfy(bus, { port: 0 });
   const rows = listFullRows(SECTIONS).map((request) => /^\w+ [^ ?]+/.exec(request)?.[0]);
-  const actions = [...PUBLISH_ACTIONS, ...SUBSCRIBE_ACTIONS];
-  const routes = new Set(recorded.routes.flatMap((route) => actions.map((name) => route.replace("{action}", name))));
-  assert.deepEqual([...routes].filter((route) => !rows.includes(route)), []);
+  assert.deepEqual(recorded.routes.filter((route) => !rows.includes(route)), []);
 });
