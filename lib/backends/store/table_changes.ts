@@ -7,6 +7,7 @@
 import type { SQLInputValue } from "node:sqlite";
 import { hasPassed } from "../../core/event/headers.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
+import { runToEnd } from "../../platform/async/steps.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -21,7 +22,6 @@ import {
   selectListedRows,
   type TableEnd,
 } from "./event_table.ts";
-import { runToEnd } from "./steps.ts";
 import { findEnds } from "./table_pages.ts";
 import { findTopicId } from "./topic_names.ts";
 

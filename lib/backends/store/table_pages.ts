@@ -11,6 +11,15 @@
 import { decodeTopic } from "../../core/event/topic.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
 import {
+  endLongStep,
+  race,
+  runBriefly,
+  runToEnd,
+  splitIntoSteps,
+  STEP_SIZE,
+  type Steps,
+} from "../../platform/async/steps.ts";
+import {
   COLUMNS,
   COLUMNS_WITH_CONTENT,
   type EventTable,
@@ -21,7 +30,6 @@ import {
   type Row,
   selectListedRows,
 } from "./event_table.ts";
-import { endLongStep, race, runBriefly, runToEnd, splitIntoSteps, STEP_SIZE, type Steps } from "./steps.ts";
 import type { Direction } from "./summaries.ts";
 import { findTopicIds, hasFewNames, matchesAll } from "./topic_names.ts";
 

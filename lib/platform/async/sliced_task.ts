@@ -1,21 +1,15 @@
 /**
- * Runs the long synchronous work of a client in its turns. A generator costs less for each step than an `await` does.
+ * Runs the long synchronous work of a client in its turns. `steps.ts` defines such work.
  *
  * @module
  */
 import { isTurnOver, waitForTurn } from "./fair_share.ts";
-
-/** A task that yields after each step of a few microseconds, so that it can be suspended. */
-export type SlicedTask<Result = void> = Generator<undefined, Result>;
-
-/** Number of steps between two deadline checks. */
-const STEPS_PER_CLOCK_CHECK = 32;
+import { endLongStep, SHORT_STEPS_PER_LONG, type Steps } from "./steps.ts";
 
 /** Suspends the task if its turn is over. Use it before a step that takes a millisecond. */
-export function* endExpiredTurn(): SlicedTask {
-  if (!isTurnOver()) return;
-  // Empty steps force the next deadline check of `runInTurn`.
-  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) yield;
+export function* endExpiredTurn(): Steps {
+  // A long step includes the next deadline check of `runInTurn`.
+  if (isTurnOver()) yield* endLongStep();
 }
 
 /**
@@ -24,9 +18,9 @@ export function* endExpiredTurn(): SlicedTask {
  * @param shouldSuspend called after every few steps
  * @returns whether the task has finished
  */
-export function runInTurn(task: SlicedTask, shouldSuspend = isTurnOver): boolean {
+export function runInTurn(task: Steps, shouldSuspend = isTurnOver): boolean {
   for (let steps = 1; !task.next().done; steps++) {
-    if (steps % STEPS_PER_CLOCK_CHECK === 0 && shouldSuspend()) return false;
+    if (steps % SHORT_STEPS_PER_LONG === 0 && shouldSuspend()) return false;
   }
   return true;
 }
@@ -36,6 +30,6 @@ export function runInTurn(task: SlicedTask, shouldSuspend = isTurnOver): boolean
  *
  * @param shouldContinue called before each turn; returning `false` cancels the task
  */
-export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
+export async function finishSlicedTask(task: Steps, shouldContinue: () => boolean): Promise<void> {
   do await waitForTurn(); while (shouldContinue() && !runInTurn(task));
 }

@@ -8,7 +8,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { eventNameToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
-import type { SlicedTask } from "../../platform/async/sliced_task.ts";
+import type { Steps } from "../../platform/async/steps.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
 import { readFields } from "./message.ts";
 
@@ -44,7 +44,7 @@ export interface SubscribeRequest {
  * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} If a field is missing or wrong.
  */
-export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): SlicedTask<SubscribeRequest> {
+export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): Steps<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isBasic);
   const { topic, after, before, replay, since, until, end, text, via = false } = readFields<"__subscribe">(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
@@ -119,7 +119,7 @@ export function hasBasicForm({ isBasic, payload }: Envelope): boolean {
  * @throws {EnvelopeError} As {@linkcode parseFilters} does.
  * @throws {TopicError} If an id is too long.
  */
-export function parseTopic(payload: unknown, isBasic: boolean): SlicedTask<readonly string[]> {
+export function parseTopic(payload: unknown, isBasic: boolean): Steps<readonly string[]> {
   const { topic } = readFields<"__subscribe" | "__unsubscribe">(payload);
   const isEventName = typeof topic === "string" && (isBasic || isLiteral(topic));
   return parseFilters(isEventName ? eventNameToTopic(topic) : topic);
@@ -131,7 +131,7 @@ export function parseTopic(payload: unknown, isBasic: boolean): SlicedTask<reado
  * @returns each filter once, at least one
  * @throws {EnvelopeError} If there are none, or one of them is not a filter.
  */
-export function* parseFilters(topic: unknown): SlicedTask<readonly string[]> {
+export function* parseFilters(topic: unknown): Steps<readonly string[]> {
   const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
   const parsed = new Set<string>();
   for (const filter of filters) {

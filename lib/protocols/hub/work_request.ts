@@ -12,7 +12,7 @@ import {
 } from "../../core/work/fields.ts";
 import type { JobAction } from "../../core/work/job.ts";
 import { checkGroupName, MAX_WORKER_JOBS, type WorkRequest } from "../../core/work/work.ts";
-import type { SlicedTask } from "../../platform/async/sliced_task.ts";
+import type { Steps } from "../../platform/async/steps.ts";
 import { EnvelopeError, toRecord } from "./envelope.ts";
 import { readFields } from "./message.ts";
 import { parseFilters } from "./subscribe_request.ts";
@@ -28,7 +28,7 @@ const CAPACITY_FIELD = createIntegerSyntax(0, MAX_WORKER_JOBS);
  */
 export function* parseWork(
   payload: unknown,
-): SlicedTask<{ request: WorkRequest; capacity: number; reportsIdle: boolean }> {
+): Steps<{ request: WorkRequest; capacity: number; reportsIdle: boolean }> {
   const { topic, idle } = readFields<"__work">(payload);
   const fields = toFields(payload);
   const group = parseGroup(payload);

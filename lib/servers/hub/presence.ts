@@ -4,7 +4,8 @@
  * @module
  */
 import { runForAll } from "../../platform/async/fair_share.ts";
-import { finishSlicedTask, type SlicedTask } from "../../platform/async/sliced_task.ts";
+import { finishSlicedTask } from "../../platform/async/sliced_task.ts";
+import type { Steps } from "../../platform/async/steps.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { ANONYMOUS } from "../../protocols/credentials.ts";
@@ -121,7 +122,7 @@ export class Presence {
     }, REPORT_DELAY_MS);
   }
 
-  *#reportChangedRooms(): SlicedTask {
+  *#reportChangedRooms(): Steps {
     for (const room of [...this.#changedRooms]) {
       if (this.#changedRooms.delete(room)) sendReports(room);
       yield;

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseTable } from "../../../lib/backends/sqlite/schema.ts";
-import { runToEnd } from "../../../lib/backends/store/steps.ts";
 import { searchPage } from "../../../lib/backends/store/table_pages.ts";
+import { runToEnd } from "../../../lib/platform/async/steps.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
+import { runToEnd } from "../../../platform/async/steps.ts";
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
-import { runToEnd } from "../../store/steps.ts";
 import { findLatest } from "../../store/table_topics.ts";
 import { parseEventId } from "../event_id.ts";
 import { ORIGINAL_HEADER, TIME_HEADER } from "../headers.ts";

@@ -1,21 +1,21 @@
 /**
- * Queries that run in steps, so that a server can serve its other clients in between. A step ends after a count of rows
- * or names, so the steps of a query are the same on each machine.
+ * Synchronous work that runs in steps, so that a server can serve its other clients in between. A generator costs less
+ * for each step than an `await` does. A step ends after a count of items, so the steps are the same on each machine.
  *
  * @module
  */
 
-/** A query that yields after each step. Other processes may commit between two steps, unless it runs in a snapshot. */
-export type Steps<Result> = Generator<undefined, Result>;
+/** A task that yields after each step. Other processes may commit between two steps of a query without a snapshot. */
+export type Steps<Result = void> = Generator<undefined, Result>;
 
 /** Number of rows, or of topics, in a long step. It takes a few milliseconds at most. No result depends on this. */
 export const STEP_SIZE = 256;
 
-/** Number of short steps that take as long as a long one. A short step is one statement that reads few rows. */
-const SHORT_STEPS_PER_LONG = 32;
+/** Number of short steps that take as long as a long one. A short step is, say, a statement that reads few rows. */
+export const SHORT_STEPS_PER_LONG = 32;
 
 /** Ends a long step. It counts as several, so that a caller can bound its work by the number of steps. */
-export function* endLongStep(): Steps<void> {
+export function* endLongStep(): Steps {
   for (let count = 0; count < SHORT_STEPS_PER_LONG; count++) yield;
 }
 
