@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { inflect } from "../platform/encoding/plural.ts";
 import { formatTime, parseEpochMs } from "../platform/time/clock.ts";
 import { parseEpochNs } from "../platform/time/parse.ts";
 
@@ -15,7 +16,7 @@ export function formatCount(count: number): string {
 
 /** Formats a count with a singular noun, such as `1,000 events` for `event`. */
 export function pluralize(count: number, noun: string): string {
-  return `${numberFormat.format(count)} ${noun}${count === 1 ? "" : "s"}`;
+  return `${numberFormat.format(count)} ${inflect(count, noun)}`;
 }
 
 /** Turns a reason, such as the message of an error, into a sentence. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { inflect } from "../platform/encoding/plural.ts";
 import { matches, showsHistory, tail } from "./events/state.ts";
 import { findSearchError, replaceView, searchText, selectedTopic, selection, view } from "./events/view.ts";
 import { pluralize, toSentence } from "./format.ts";
@@ -78,7 +79,7 @@ function formatMatchCount(): string {
   const events = pluralize(eventCount, "event");
   const counts = selectedTopic.value === undefined
     ? `${pluralize(topicCount, "topic")} and ${events} match`
-    : `${events} ${eventCount === 1 ? "matches" : "match"}`;
+    : `${events} ${inflect(eventCount, "matches", "match")}`;
   const mayReadAll = selection.value.filters.every((filter) => connection.mayRead(filter));
   return [
     `${isExact ? "" : "At least "}${counts}${mayReadAll ? "" : " among those that your token may read"}`,

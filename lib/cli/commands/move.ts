@@ -12,6 +12,7 @@ import { DatabaseTarget } from "../../backends/sqlite/move_target.ts";
 import { moveBus, type MoveTarget } from "../../backends/store/move/move.ts";
 import { parseDatabasePath } from "../../core/bus/address.ts";
 import type { BusLocation } from "../../core/bus/backend.ts";
+import { inflect } from "../../platform/encoding/plural.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { getParentDirectory } from "../../platform/files/paths.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
@@ -101,7 +102,7 @@ export async function run(args: readonly string[]): Promise<number> {
     const onLoss = (description: string) => log(`${values.force ? "leaves out" : "would lose"} ${description}`);
     const events = await moveBus(origin, target, { force: values.force === true, onLoss, onNote: log, onProgress });
     bar[Symbol.dispose]();
-    const count = `${events?.toLocaleString("en")} event${events === 1 ? "" : "s"}`;
+    const count = `${events?.toLocaleString("en")} ${inflect(events ?? 0, "event")}`;
     await print(
       events === undefined
         ? `${from} has already moved to ${target.address}\n`

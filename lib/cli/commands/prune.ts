@@ -8,6 +8,7 @@ import { hasLimit } from "../../backends/store/retention/rules.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { formatBlockingGroups, type Pruned } from "../../core/bus/upkeep.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
+import { inflect, pluralize } from "../../platform/encoding/plural.ts";
 import { warn } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
@@ -19,7 +20,6 @@ import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts
 import { resolveBus } from "../options/resolve_bus.ts";
 import { ProgressBar } from "../output/progress.ts";
 import { print } from "../output/stdout.ts";
-import { pluralize } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { toSignalStatus, waitForSignal } from "../signals.ts";
 
@@ -131,7 +131,7 @@ function formatSummary(pruned: Pruned, dryRun: boolean): string {
   const { events, bytes, orphans, ahead, arrivedLater, unfinished, retained, latest } = pruned;
   const orphanClause = orphans === 0 ? "" : `, and ${pluralize(orphans, "file")} left in tmp/`;
   const formatKept = (count: number, kind: string) =>
-    count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
+    count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${inflect(count, "stays", "stay")}`;
   const size = pluralize(bytes, "byte");
   return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${size})${orphanClause}` +
     formatKept(ahead, "dated in the future") +

@@ -6,6 +6,7 @@
 import { redactSecrets } from "../../core/bus/address.ts";
 import type { SessionStatus, SessionStore } from "../../core/bus/sessions.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { pluralize } from "../../platform/encoding/plural.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { formatDuration } from "../../platform/time/duration.ts";
@@ -19,7 +20,7 @@ import { parseAge } from "../options/quantity.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
-import { type Columns, formatAlignedTable, formatTsv, pluralize } from "../output/terminal.ts";
+import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 /** Number of deletions that share a transaction. The hubs of the bus wait for it. */

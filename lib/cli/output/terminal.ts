@@ -112,8 +112,3 @@ export async function watchText(read: () => Promise<string>): Promise<never> {
     await sleep(POLL_INTERVAL_MS);
   }
 }
-
-/** Formats a count with its noun, such as `2 events`. */
-export function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}

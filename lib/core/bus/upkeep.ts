@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { inflect } from "../../platform/encoding/plural.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { Position } from "./position/position.ts";
 
@@ -112,7 +113,7 @@ export const NOTHING_PRUNED: Pruned = {
 
 /** Names the groups that have blocked a run, as in `the work groups mail, resize`. */
 export function formatBlockingGroups({ blockingGroups }: Pruned): string {
-  return `the work group${blockingGroups.length === 1 ? "" : "s"} ${blockingGroups.toSorted().join(", ")}`;
+  return `the work ${inflect(blockingGroups.length, "group")} ${blockingGroups.toSorted().join(", ")}`;
 }
 
 /** Options of a bus for its upkeep. */

@@ -10,6 +10,7 @@
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { hashBytes } from "../../platform/encoding/hash.ts";
+import { pluralize } from "../../platform/encoding/plural.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import {
@@ -214,7 +215,7 @@ async function copyAll(source: RawLinkEnd, target: RawLinkEnd, options: CopyOpti
   if (cursor !== undefined) {
     return log(`stopped before ${target.name} had all events; the next run resumes at the cursor`);
   }
-  const unconfirmed = `${transfers.size} unacknowledged ${transfers.size === 1 ? "event" : "events"}`;
+  const unconfirmed = pluralize(transfers.size, "unacknowledged event");
   const lost = [...transfers.size > 0 ? [unconfirmed] : [], ...hasBacklog ? ["the unread events"] : []].join(" and ");
   throw new BusError(
     "failed",

@@ -4,6 +4,7 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
+import { pluralize } from "./plural.ts";
 
 /** Maximum bytes that the lenient decoder reads. Unlike the strict one, it does not stop at an invalid byte. */
 const SHORT_TEXT_BYTES = 1024;
@@ -117,7 +118,7 @@ export function copyString(text: string): string {
 
 /** Formats a size, such as `1.5 KiB`. */
 export function formatSize(bytes: number): string {
-  if (bytes < 1024) return bytes === 1 ? "1 byte" : `${bytes} bytes`;
+  if (bytes < 1024) return pluralize(bytes, "byte");
   if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
   if (bytes < 1024 ** 3) return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
   return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;

@@ -21,6 +21,7 @@ import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends
 import { FORMAT } from "../../../backends/store/format.ts";
 import { readFence } from "../../../backends/store/move/fence.ts";
 import { formatSize } from "../../../platform/encoding/bytes.ts";
+import { inflect } from "../../../platform/encoding/plural.ts";
 import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { getLastName, getParentDirectory, ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
@@ -451,7 +452,7 @@ async function checkPermissions(bus: string, account: Account | undefined): Prom
   const { path, info, user } = firstViolation;
   const verb = grantsRights(user, info, info.isDirectory ? READ | EXECUTE : READ) ? "write to" : "read";
   const attributes = `owner ${info.uid}, group ${info.gid}, mode ${((info.mode ?? 0) & 0o7777).toString(8)}`;
-  const more = count === 1 ? "" : `, and ${count - 1} more ${count === 2 ? "file is" : "files are"} wrong`;
+  const more = count === 1 ? "" : `, and ${count - 1} more ${inflect(count - 1, "file is", "files are")} wrong`;
   return problem(
     "files",
     `${user.name} cannot ${verb} ${bus}/${path} (${attributes})${more}`,

@@ -6,10 +6,10 @@
  */
 import type { RawBus } from "../../../core/bus/bus.ts";
 import type { GroupStatus } from "../../../core/work/work.ts";
+import { pluralize } from "../../../platform/encoding/plural.ts";
 import { errorMessage, hasCode } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
-import { pluralize } from "../../output/terminal.ts";
 import { errorToFinding, type Finding, note } from "./finding.ts";
 
 /** Age of the oldest job from which a group with workers gets a note, in milliseconds. */

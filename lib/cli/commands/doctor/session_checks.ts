@@ -4,8 +4,8 @@
  * @module
  */
 import type { RawBus } from "../../../core/bus/bus.ts";
+import { pluralize } from "../../../platform/encoding/plural.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
-import { pluralize } from "../../output/terminal.ts";
 import { errorToFinding, type Finding, ok } from "./finding.ts";
 
 /** Returns the number of the sessions, if the bus has any. */
