@@ -27,7 +27,7 @@ import type { Served } from "../../../lib/servers/shared/listening.ts";
 import { until } from "../../support/deadline.ts";
 import { awaitReady, take, takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { hasWaitingTurns } from "../../support/turns.ts";
+import { hasWaitingTurns } from "../../support/waiting_turns.ts";
 
 const COLUMNS = ["no token", "other user", "revoked", "narrowed", "right token"] as const;
 
