@@ -10,12 +10,12 @@ import { quoteFilters } from "../../../core/work/group_filters.ts";
 import type { Attempt, GroupStatus, JobDetails, ListedJob } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
-import { formatAlignedTable, formatTsv } from "../../output/terminal.ts";
+import { formatAlignedTable, formatTsv, truncateToWidth } from "../../output/terminal.ts";
 
 /** Maximum characters of a payload in the text of a job. */
 const MAX_PAYLOAD_CHARACTERS = 4000;
 
-/** Maximum characters of a payload, a reason, and a group's limits or filters in a table on a terminal. */
+/** Maximum columns of a payload, a reason, and a group's limits or filters in a table on a terminal. */
 const PAYLOAD_WIDTH = 40;
 const REASON_WIDTH = 200;
 const SETTINGS_WIDTH = 120;
@@ -59,7 +59,7 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
     const counts = [workers, jobs.waiting, jobs.running, jobs.retrying, jobs.dead, done, expired].map(String);
     const settings = [formatGroupLimits(group), quoteFilters(group.filters)];
     if (!isTerminal) return [name, ...counts, oldest, ...settings];
-    return [name, ...counts, formatAge(oldest, now), ...settings.map((text) => truncate(text, SETTINGS_WIDTH))];
+    return [name, ...counts, formatAge(oldest, now), ...settings.map((text) => truncateToWidth(text, SETTINGS_WIDTH))];
   });
   return isTerminal ? formatAlignedTable(GROUP_COLUMNS, rows) : formatTsv(rows);
 }
@@ -145,11 +145,7 @@ function formatFields(values: Readonly<Record<string, string | number | undefine
 }
 
 function fitCell(text: string, width: number): string {
-  return truncate(toPrintable(collapseWhitespace(text).trim()), width);
-}
-
-function truncate(line: string, width: number): string {
-  return line.length <= width ? line : `${line.slice(0, width - 1).replace(/[\ud800-\udbff]$/, "")}…`;
+  return truncateToWidth(toPrintable(collapseWhitespace(text).trim()), width);
 }
 
 function formatAge(time: string, now: number): string {
