@@ -113,7 +113,7 @@ Deno.test("ollie jobs list cuts a payload of wide characters to the width of its
   using directory = temporaryDirectory();
   await ollie(["pub", "-d", "東".repeat(30), directory.path, "city"]);
   await ollie(["work", "--drain", "--all", "--retries", "0", "-g", "g", directory.path, "--", "false"]);
-  assert.match(await onTerminal('jobs list "$BUS" g', { BUS: directory.path }), / 東{19}… /);
+  assert.match(await onTerminal('jobs list -g g "$BUS"', { BUS: directory.path }), / 東{19}… /);
 });
 
 Deno.test("ollie topics --watch updates its table when events are published", async () => {
