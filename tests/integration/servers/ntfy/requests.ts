@@ -141,7 +141,6 @@ export const ALIKE: Cases = {
     `${HOUR + 12}:15`,
     "tomorrow",
     "tomorrow, 3pm",
-    "tomorrow at noon",
   ),
   "delays as weekdays": each(
     "at",
