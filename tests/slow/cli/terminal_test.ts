@@ -112,7 +112,7 @@ Deno.test("the columns of a table line up when a cell has wide or combining char
 Deno.test("ollie jobs list cuts a payload of wide characters to the width of its column", async () => {
   using directory = temporaryDirectory();
   await ollie(["pub", "-d", "東".repeat(30), directory.path, "city"]);
-  await ollie(["work", "--drain", "--all", "--retries", "0", "-g", "g", directory.path, "--", "false"]);
+  await ollie(["work", "--drain", "--retries", "0", "-g", "g", directory.path, "--", "false"]);
   assert.match(await onTerminal('jobs list -g g "$BUS"', { BUS: directory.path }), / 東{19}… /);
 });
 
