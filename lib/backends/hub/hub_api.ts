@@ -25,7 +25,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
-import { classifyHttpRefusal, formatHttpRefusal, type HubResponse } from "./http_request.ts";
+import { checkStatus, formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
 /** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
@@ -83,11 +83,7 @@ class HubApi {
   }
 
   #checkStatus(response: HubResponse): HubResponse {
-    if (response.status >= 200 && response.status <= 299) return response;
-    const message = `${this.#transport.name}: ${formatHttpRefusal(response)}`;
-    if (response.partialRetry === undefined) throw new BusError(classifyHttpRefusal(response), message);
-    const fields = new URLSearchParams(response.partialRetry);
-    throw new PartialRetryError(message, Number(fields.get("retried")), fields.get("reason") ?? "");
+    return checkStatus(response, (reason) => `${this.#transport.name}: ${reason}`);
   }
 }
 

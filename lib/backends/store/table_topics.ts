@@ -7,8 +7,8 @@
 import type { BusTotals, TopicCount } from "../../core/bus/catalog.ts";
 import { hasPassed } from "../../core/event/headers.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
+import { endLongStep, race, runToEnd, splitIntoSteps, STEP_SIZE, type Steps } from "../../platform/async/steps.ts";
 import { COLUMNS, type EventTable, formatList, MAX_KEY, MAX_SEQ, type Row, ROWS_PER_PAGE } from "./event_table.ts";
-import { endLongStep, race, runToEnd, splitIntoSteps, STEP_SIZE, type Steps } from "./steps.ts";
 import type { Direction, TopicTotals } from "./summaries.ts";
 import { type EndQuery, findEnds, type Order, readFirstRetained, readPage } from "./table_pages.ts";
 import { findTopicIds, matchesAll, selectTopicIds } from "./topic_names.ts";

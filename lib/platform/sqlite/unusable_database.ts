@@ -3,12 +3,15 @@
  *
  * @module
  */
-import { sleep } from "../async/timers.ts";
+import { computeBackoffMs, sleep } from "../async/timers.ts";
 import type { ErrorCode } from "../errors/bus_error.ts";
 import { describeLockHolders } from "../files/lock_holders.ts";
 
-/** The longest pauses between two attempts, in milliseconds. A short command such as `ollie pub` ends within them. */
-const BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
+/** First and longest pause between two attempts, in milliseconds. */
+const RETRY_RANGE_MS = [15, 350] as const;
+
+/** Number of pauses. A short command such as `ollie pub` ends within them. */
+const MAX_RETRIES = 10;
 
 /** The error for sound files that this process cannot use. Its message has the reason and the remedy. */
 export class UnusableDatabaseError extends Error {
@@ -43,9 +46,9 @@ export async function retryWhileInUse<Result>(open: () => Result | Promise<Resul
       return await open();
     } catch (error) {
       if (!(error instanceof DatabaseInUseError)) throw error;
-      if (retries === BACKOFF_MS.length) throw addLockHolders(error);
+      if (retries === MAX_RETRIES) throw addLockHolders(error);
     }
-    await sleep(Math.random() * BACKOFF_MS[retries]);
+    await sleep(computeBackoffMs(retries, ...RETRY_RANGE_MS));
   }
 }
 

@@ -9,6 +9,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.t
 import { checkTopic, TopicError } from "../../core/event/topic.ts";
 import { LARGE_MESSAGE_BYTES } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { toError } from "../../platform/runtime/errors.ts";
@@ -66,8 +67,8 @@ export class MqttPublisher {
   readonly #sendsReasonStrings: boolean;
   /** The topic names by their aliases. */
   readonly #aliases = new Map<number, string>();
-  /** Resolves when the messages so far have been answered. */
-  #acknowledged = Promise.resolve();
+  /** Keeps the answers in the order of the messages. */
+  readonly #answers = new SingleFlight();
   #publishingBytes = 0;
   /** The messages of the current read, which go to the bus together. */
   readonly #batch: BatchEvent[] = [];
@@ -114,7 +115,7 @@ export class MqttPublisher {
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.then(release, release);
     this.#publishingBytes += bytes;
-    this.#acknowledged = this.#acknowledged.then(async () => {
+    const acknowledged = this.#answers.runExclusive(async () => {
       await this.#acknowledge(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
@@ -122,7 +123,7 @@ export class MqttPublisher {
     const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.bytes > inbound.maxBytes / 8;
     if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
     // An `await` would keep the message in memory, uncounted, for as long as the client does not read its answer.
-    if (isFull) return this.#acknowledged;
+    if (isFull) return acknowledged;
   }
 
   /** Returns the event of a message, or the error that refuses it. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { quoteStart } from "../../../platform/runtime/options.ts";
 import { resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
 import type { RawWorkOptions } from "../../work/work.ts";
 import type { RawSubscribeOptions } from "../bus.ts";
@@ -40,14 +41,14 @@ export function parsePeriod(options: PeriodOptions): Period {
     throw refuse(`${spell(first)} and ${spell(second)} both say where to begin; use one of them`);
   }
   const refuseValue = (name: string, text: string, expected: string) =>
-    refuse(`${spell(name)} takes ${expected}, not ${JSON.stringify(text.slice(0, 100))}`);
+    refuse(`${spell(name)} takes ${expected}, not ${quoteStart(text)}`);
   const parseBound = (name: "since" | "until", role: TimeRole, expected: string, start?: string) => {
     const text = get(name);
     if (text === undefined) return undefined;
     const time = resolveTime(text, role, start);
     if (time === undefined) throw refuseValue(name, text, expected);
     if (typeof time === "string") return time;
-    throw refuse(`${spell(name)} cannot be ${JSON.stringify(text.slice(0, 100))}: ${time.reason}`);
+    throw refuse(`${spell(name)} cannot be ${quoteStart(text)}: ${time.reason}`);
   };
   const after = get("after");
   const replayText = get("replay");

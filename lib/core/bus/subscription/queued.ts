@@ -5,6 +5,7 @@
  * @module
  */
 import { Queue } from "../../../platform/async/queue.ts";
+import { pluralize } from "../../../platform/encoding/plural.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { getCeiling, scaleByMemory } from "../../../platform/runtime/memory_ceilings.ts";
@@ -188,7 +189,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     const { size } = this.#queue;
     if (size === 0) return;
     this.#clear();
-    const missed = `${size} event${size === 1 ? "" : "s"}`;
+    const missed = pluralize(size, "event");
     this.#overflow(`the memory for all subscribers' queues is full (see --memory), so this one has missed ${missed}`);
   }
 

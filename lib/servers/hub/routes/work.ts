@@ -39,7 +39,7 @@ import {
 import { searchJobs } from "../search.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
-import { createJsonResponse, type Router } from "./router.ts";
+import { createTypedResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
 
 /** Number of jobs that a search reads before the next search has its turn. */
@@ -67,7 +67,7 @@ export class WorkRoutes {
     router.add(GET_JOB, async (context, input) => {
       const job = await findOwnJob(context, input) ??
         await this.#findJob(authorizeGroup(context, input), input.query.id);
-      return createJsonResponse<typeof JOB_DETAILS>(job);
+      return createTypedResponse<typeof JOB_DETAILS>(job);
     });
     router.add(GET_JOB_PAYLOAD, (context, input) => this.#readPayload(authorizeGroup(context, input), input.query.id));
     router.add(REMOVE_FILTER, (context, input) => removeFilter(authorizeGroup(context, input), input.query.filter));
@@ -99,14 +99,14 @@ export class WorkRoutes {
   /** Lists the groups that the client may work in. */
   async #listGroups(context: RequestContext): Promise<Response> {
     const groups = await this.#singleFlight.runShared("", () => requireGroups(context).list());
-    return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.visitor.mayWork(name)));
+    return createTypedResponse<typeof GROUP>(groups.filter(({ name }) => context.visitor.mayWork(name)));
   }
 
   /** Lists the workers of a group, with the jobs whose events the client may read. */
   async #listWorkers(context: GroupRequest): Promise<Response> {
     const { group, visitor } = context;
     const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
-    return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
+    return createTypedResponse<typeof WORKER>(workers.map((worker) => ({
       ...worker,
       address: visitor.mayReadAddresses ? worker.address : undefined,
       jobs: worker.jobs.filter(({ topic }) => visitor.mayRead(topic)),
@@ -217,7 +217,7 @@ export class WorkRoutes {
       // The discarded jobs may have topics that a restricted client cannot see.
       const options = { restart, deadOnly: deadOnly || isAll, clearDiscarded: isAll && !visitor.isRestricted };
       const jobs = action === "cancel" ? groups.cancel(group, ids) : groups[action](group, ids, options);
-      return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await jobs });
+      return createTypedResponse<typeof CHANGED_JOBS>({ jobs: await jobs });
     };
     if (!isAll && !visitor.isRestricted) return await change(ids);
     const requested = new Set(ids);

@@ -5,6 +5,7 @@
  */
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
@@ -27,7 +28,7 @@ export class SessionHistory {
   readonly #session: ClientSession;
   readonly #context: HubContext;
   readonly #closeController = new AbortController();
-  #lastAnswer = Promise.resolve();
+  readonly #answers = new SingleFlight();
   #pendingCount = 0;
 
   constructor(session: ClientSession, context: HubContext) {
@@ -51,7 +52,7 @@ export class SessionHistory {
     }
     this.#pendingCount++;
     const releaseRequest = this.#session.reserveRequest("queued", request, ref);
-    this.#lastAnswer = this.#lastAnswer.then(() => this.#answer(request, ref)).finally(() => {
+    this.#answers.runExclusive(() => this.#answer(request, ref)).finally(() => {
       this.#pendingCount--;
       releaseRequest();
     });

@@ -7,7 +7,8 @@
 import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
-import { endExpiredTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { endExpiredTurn } from "../../../platform/async/sliced_task.ts";
+import type { Steps } from "../../../platform/async/steps.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -54,7 +55,7 @@ export class SessionJobs {
   }
 
   /** Finds the client's workers that new permissions do not allow. */
-  *findForbidden(): SlicedTask<Revocation[]> {
+  *findForbidden(): Steps<Revocation[]> {
     const revocations: Revocation[] = [];
     for (const worker of this.#workers.values()) {
       const refusal = this.#session.visitor.findJoinRefusal(worker.jobs.request);
@@ -71,7 +72,7 @@ export class SessionJobs {
    * @throws {EnvelopeError} If the request is invalid.
    * @throws {BusError} If the client may not join, or the bus refuses the worker.
    */
-  *handleWork(payload: unknown, ref: unknown): SlicedTask {
+  *handleWork(payload: unknown, ref: unknown): Steps {
     const { request, capacity, reportsIdle } = yield* parseWork(payload);
     const { group, filters, options } = request;
     // It takes a millisecond to open a group.
