@@ -25,7 +25,7 @@ import { BusError, markPublic, prefixLocation } from "../../platform/errors/bus_
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
-import { classifyHttpRefusal, formatHttpRefusal, type HubResponse } from "./http_request.ts";
+import { checkStatus, formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
 /** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
@@ -83,13 +83,9 @@ class HubApi {
   }
 
   #checkStatus(response: HubResponse): HubResponse {
-    if (response.status >= 200 && response.status <= 299) return response;
-    const [{ name }, reason] = [this.#transport, formatHttpRefusal(response)];
+    const { name } = this.#transport;
     // A response without a code may be the page of a proxy, which can name the hub's address.
-    const message = response.code === undefined ? `${name}: ${reason}` : prefixLocation(name, reason);
-    if (response.partialRetry === undefined) throw new BusError(classifyHttpRefusal(response), message);
-    const fields = new URLSearchParams(response.partialRetry);
-    throw new PartialRetryError(message, Number(fields.get("retried")), fields.get("reason") ?? "");
+    return checkStatus(response, (reason) => response.code === undefined ? `${name}: ${reason}` : prefixLocation(name, reason));
   }
 }
 

@@ -5,6 +5,7 @@
  */
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import { readFields } from "../../../protocols/hub/message.ts";
 import { parseBefore } from "../../../protocols/hub/subscribe_request.ts";
@@ -25,7 +26,7 @@ export class SessionHistory {
   readonly #session: ClientSession;
   readonly #context: HubContext;
   readonly #closeController = new AbortController();
-  #lastAnswer = Promise.resolve();
+  readonly #answers = new SingleFlight();
   #pendingCount = 0;
 
   constructor(session: ClientSession, context: HubContext) {
@@ -49,7 +50,7 @@ export class SessionHistory {
     }
     this.#pendingCount++;
     const releaseRequest = this.#session.reserveRequest("queued", request, ref);
-    this.#lastAnswer = this.#lastAnswer.then(() => this.#answer(request, ref)).finally(() => {
+    this.#answers.runExclusive(() => this.#answer(request, ref)).finally(() => {
       this.#pendingCount--;
       releaseRequest();
     });
