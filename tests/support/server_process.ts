@@ -43,8 +43,8 @@ export abstract class ServerProcess implements AsyncDisposable {
   }
 
   /** Kills the server. */
-  async kill(): Promise<void> {
-    this.#child?.kill("SIGKILL");
+  async kill(signal: Deno.Signal = "SIGKILL"): Promise<void> {
+    this.#child?.kill(signal);
     await this.#child?.status;
   }
 

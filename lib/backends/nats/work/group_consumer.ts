@@ -82,7 +82,7 @@ interface JoinOptions extends Pick<RawWorkOptions, "from" | "graceMs"> {
 }
 
 /** The records that a change of a consumer needs. Without the lock, JetStream would let the last update win. */
-type ChangeRecords = Pick<JobRecords, "withLock" | "readProgress">;
+type ChangeRecords = Pick<JobRecords, "withLock" | "readProgress" | "writeProgress">;
 
 /** The consumer of one work group. */
 export class GroupConsumer {
@@ -176,7 +176,10 @@ export class GroupConsumer {
   ): Promise<GroupConsumer> {
     const { graceMs = 0 } = options;
     await stream.checkSettings("work");
-    const info = await fetchConsumerInfo(stream, group) ??
+    const hasRun = await records.readProgress(group) !== undefined;
+    const found = await fetchConsumerInfo(stream, group);
+    if (found === undefined && hasRun) await checkConsumerExists(stream, group);
+    const info = found ??
       await createConsumer(stream, group, filters ?? [">"], await locateStart(stream, group, options));
     const consumer = GroupConsumer.from(stream, info);
     if (consumer === undefined) {
@@ -190,6 +193,7 @@ export class GroupConsumer {
     if (refusal !== undefined) {
       throw new BusError("conflict", `cannot work on the group ${group}: its consumer ${info.name} ${refusal}`);
     }
+    if (!hasRun) await records.writeProgress(group, { streamId: stream.id, sequence: 0 });
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
     const added = selectUncovered(filters ?? [], consumer.filters);
@@ -267,7 +271,7 @@ export class GroupConsumer {
     const { last } = await this.stream.fetchState();
     const hasIdleWorker = ((await this.fetchInfo())?.num_waiting ?? 0) > 0;
     // The stream may have lost its last events since the workers recorded their progress.
-    const passed = hasIdleWorker ? last : Math.min(last, await records.readProgress(this.group));
+    const passed = hasIdleWorker ? last : Math.min(last, await records.readProgress(this.group) ?? 0);
     const starts = new Map(filters.map((filter) => [filter, passed]));
     for (const { filter, after } of this.#starts) {
       // The jobs of a removed filter stay if another one matches them, so its start must stay, too.
@@ -447,6 +451,22 @@ export async function fetchGroupInfos(stream: Stream): Promise<Map<string, Consu
     } else if (DESCRIPTION_PATTERN.test(info.config.description ?? "")) infos.set(group, info);
   }));
   return infos;
+}
+
+/**
+ * Checks that a group which has run still has its consumer. NATS drops one without a word, as at a restart with a lower
+ * `max_request_batch`. A new consumer would repeat the finished jobs, and retention would remove the waiting ones.
+ *
+ * @throws {BusError} If the consumer is gone.
+ */
+export async function checkConsumerExists(stream: Stream, group: string): Promise<void> {
+  if ((await listGroupNames(stream)).includes(group)) return;
+  throw new BusError(
+    "conflict",
+    `cannot tell which jobs of the group ${group} are finished: NATS has lost its consumer ${CONSUMER_PREFIX}${group}; ` +
+      `if you have lowered a limit of the server, restore that; otherwise run ollie jobs delete -g ${group}, and ` +
+      "start the group again with --since",
+  );
 }
 
 async function listGroupNames(stream: Stream): Promise<string[]> {

@@ -19,7 +19,13 @@ import { fetchStoredEvent } from "../message.ts";
 import { type EventSummary, readSummaries } from "../stream/event_counts.ts";
 import type { Stream } from "../stream/stream.ts";
 import { coversSubject, topicToSubject } from "../subject.ts";
-import { fetchGroupInfos, findBacklogStart, GroupConsumer, listConsumerSubjects } from "./group_consumer.ts";
+import {
+  checkConsumerExists,
+  fetchGroupInfos,
+  findBacklogStart,
+  GroupConsumer,
+  listConsumerSubjects,
+} from "./group_consumer.ts";
 import { isDead, type JobRecord, type JobRecords } from "./job_records.ts";
 
 /** A group, at the time when the holds were loaded. */
@@ -53,9 +59,14 @@ export class GroupHolds {
     this.#groups = groups;
   }
 
-  /** @throws {Error} If the state of a group is not known, as while it has no leader. */
+  /** @throws {Error} If the state of a group is not known, as while it has no leader or has lost its consumer. */
   static async load(stream: Stream, records: JobRecords): Promise<GroupHolds> {
-    const groups = Array.from(await fetchGroupInfos(stream), ([name, info]) => {
+    const recorded = await records.listGroups();
+    const infos = await fetchGroupInfos(stream);
+    for (const name of recorded) {
+      if (!infos.has(name) && await records.readProgress(name) !== undefined) await checkConsumerExists(stream, name);
+    }
+    const groups = Array.from(infos, ([name, info]) => {
       // A bus whose prefix begins with this one's has its jobs among the same events.
       const matchesSubjects = (topic: string) =>
         listConsumerSubjects(info).some((subject) => coversSubject(subject, topicToSubject(stream.prefix, topic)));

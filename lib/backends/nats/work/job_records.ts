@@ -288,13 +288,20 @@ export class JobRecords {
     await publisher.publish(this.#formatSubject(group, PROGRESS_SUBJECT_SUFFIX), payload);
   }
 
-  /** Returns the sequence of the last event that a group has passed; 0 without a record for the present stream. */
-  async readProgress(group: string): Promise<number> {
+  /** Returns the sequence of the last event that a group has passed; `undefined` if it never ran on this stream. */
+  async readProgress(group: string): Promise<number | undefined> {
     const records = await this.#sideStream.open(false);
     const subject = this.#formatSubject(group, PROGRESS_SUBJECT_SUFFIX);
     const id = (await records?.stream.fetchMessage({ last_by_subj: subject }))?.string() ?? "";
     const passed = isEventId(id) ? parseEventId(id) : undefined;
-    return passed?.streamId === this.#busStream.id ? passed.sequence : 0;
+    return passed?.streamId === this.#busStream.id ? passed.sequence : undefined;
+  }
+
+  /** Returns the names of the groups that have a record of their progress, also on an earlier stream of the bus. */
+  async listGroups(): Promise<string[]> {
+    const records = await this.#sideStream.open(false);
+    const topics = await records?.stream.listTopics([this.#formatSubject("*", PROGRESS_SUBJECT_SUFFIX)]) ?? [];
+    return topics.map((topic) => topic.slice(0, topic.indexOf(".")));
   }
 
   /** Runs a task while no other process runs one for the same group. The lock of a process that dies expires. */

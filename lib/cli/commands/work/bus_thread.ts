@@ -14,6 +14,7 @@ import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_
 import { createBatchLog, isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
+import { waitForAbort } from "../../../platform/async/timers.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
@@ -74,7 +75,6 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   const { group, filters, options, concurrency, batch, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
   if (bus.catalog !== undefined) await bus.identity();
-  const checkDrain = drains ? await beginDrain(bus, group, filters) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */
   const pending = new Map<string, { perform(action: JobAction): void; resolve(result: JobResult): void }>();
@@ -84,6 +84,9 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     else if (isAnswer(data.action)) pending.get(data.name)?.resolve({ answer: data.action, value: data.value });
     else pending.get(data.name)?.perform(data.action);
   };
+  // The bus may wait for a server without a limit.
+  const checkDrain = drains && await Promise.race([beginDrain(bus, group, filters), waitForAbort(stopping.signal)]);
+  if (checkDrain === undefined) return undefined;
 
   /** Lets the main thread run one command for some jobs. If one of them is aborted, it stops the command. */
   async function relayCommand(jobs: readonly RawJob[]): Promise<JobResult> {
@@ -125,7 +128,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   });
   // A failure reaches `closed`, too.
   worker.ready.then(() => postReport(port, { type: "ready" }), () => {});
-  const drained = checkDrain && worker.drain(checkDrain).finally(() => stopping.abort());
+  const drained = checkDrain ? worker.drain(checkDrain).finally(() => stopping.abort()) : undefined;
   const [died] = await Promise.all([drained, worker.closed.finally(() => stopping.abort())]);
   return died;
 }

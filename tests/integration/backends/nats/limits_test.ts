@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { Jobs } from "../../../../lib/core/work/work.ts";
-import { until } from "../../../support/deadline.ts";
-import { ollie } from "../../../support/ollie.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { takeJob, takeTexts } from "../../../support/reading.ts";
 import { testMove } from "./move/moving.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -166,4 +166,54 @@ Deno.test("a stream that exceeds the max_ha_assets of a cluster is refused with 
       await bus.ping();
     }
   }, /cannot create the stream .* raise the max_ha_assets/);
+});
+
+Deno.test("a group that NATS drops at a lower max_request_batch keeps its jobs, and repeats none", async () => {
+  await using server = await NatsServer.start({ jetStream: true, config: SMALL_BATCHES });
+  const drain = () => ollie(["work", "--drain", "-g", "g", server.url(), "--", "cat"]);
+  await ollie(["pub", "-d", "1", server.url(), "a"]);
+  assert.equal((await drain()).stdout, "1");
+  for (const text of ["2", "3"]) await ollie(["pub", "-d", text, server.url(), "a"]);
+  await server.reconfigure(SMALL_BATCHES.replace("3", "2"));
+  for (const { code, stderr } of [await ollie(["prune", "--keep", "1", server.url()]), await drain()]) {
+    assert.match(stderr, /NATS has lost its consumer work-g; if you have lowered a limit of the server, restore that/);
+    assert.equal(code, 1);
+  }
+  await server.reconfigure(SMALL_BATCHES);
+  assert.equal((await drain()).stdout, "23");
+});
+
+testOnNats("a group that has lost its consumer starts again once it is deleted", STREAM, async (bus, server) => {
+  await bus.publish("a", "1");
+  await joinGroup(bus, "g");
+  await server.administer(({ consumers }) => consumers.delete("EVENTS", "work-g"));
+  await assert.rejects(joinGroup(bus, "g"), /run ollie jobs delete -g g/);
+  await bus.groups.delete("g");
+  await using jobs = bus.work("g");
+  assert.equal((await takeJob(jobs)).text(), "1");
+});
+
+testOnNats("a publisher refuses events while it sees that its stream drops them", STREAM, async (bus, server) => {
+  const setRetention = (retention: "limits" | "interest") =>
+    server.administer(({ streams }) => streams.update("EVENTS", Object({ retention })));
+  await bus.publish("a", "1");
+  await setRetention("interest");
+  await assert.rejects(bus.ping(), /interest/);
+  await assert.rejects(bus.publish("a", "2"), /its stream has the retention interest/);
+  await setRetention("limits");
+  await until("a publish", () => bus.publish("a", "3").then(() => true, () => false));
+});
+
+testOnNats("ollie work --drain stops at SIGTERM while it waits for a consumer", STREAM, async (bus, server) => {
+  await joinGroup(bus, "g");
+  await server.administer(async ({ streams, consumers }) => {
+    const { config } = await streams.info("EVENTS-work");
+    await streams.delete("EVENTS-work");
+    await streams.add({ ...config, max_consumers: 1 });
+    await consumers.add("EVENTS-work", { durable_name: "other" });
+  });
+  await using worker = new Running([...OLLIE, "work", "--drain", "-g", "g", server.url(), "--", "true"]);
+  assert.match(await worker.stderr.next() ?? "", /no consumer left/);
+  worker.signal("SIGTERM");
+  await within(worker.status, "the exit");
 });

@@ -169,6 +169,13 @@ export class NatsServer extends ServerProcess {
     return (await this.connections()).filter(({ name }) => name === "ollie");
   }
 
+  /** Restarts the server with other lines in its configuration. */
+  async reconfigure(config: string): Promise<void> {
+    await this.kill("SIGTERM");
+    Deno.writeTextFileSync(`${this.directory.path}/config`, config);
+    await this.restart();
+  }
+
   override async restart(): Promise<void> {
     const isReady = async () => this.#isSilent ? this.log.includes("Server is ready") : await answers(this.port);
     await this.launch(NatsServer.program, this.#arguments, isReady);

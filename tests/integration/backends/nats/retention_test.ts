@@ -101,8 +101,11 @@ if (NatsServer.program === "nats-server") {
       const { config } = await consumers.info("EVENTS", "work-g");
       await consumers.add("EVENTS", { ...config, durable_name: "work-h", name: "work-h", num_replicas: 1 });
       leader = (await consumers.info("EVENTS", "work-h")).cluster?.leader ?? "";
-      await consumers.delete("EVENTS", "work-g");
     });
+    {
+      await using bus = new NatsBus(nodes[0].url(), STREAM);
+      await bus.groups.delete("g");
+    }
     const stopped = nodes[Number(leader.slice("node".length))];
     await stopped.kill();
     const [survivor] = nodes.filter((node) => node !== stopped);
