@@ -85,7 +85,10 @@ class HubApi {
   #checkStatus(response: HubResponse): HubResponse {
     const { name } = this.#transport;
     // A response without a code may be the page of a proxy, which can name the hub's address.
-    return checkStatus(response, (reason) => response.code === undefined ? `${name}: ${reason}` : prefixLocation(name, reason));
+    return checkStatus(
+      response,
+      (reason) => response.code === undefined ? `${name}: ${reason}` : prefixLocation(name, reason),
+    );
   }
 }
 

@@ -465,9 +465,11 @@ export async function checkConsumerExists(stream: Stream, group: string): Promis
   if ((await listGroupNames(stream)).includes(group)) return;
   throw new BusError(
     "conflict",
-markPublic(    `cannot tell which jobs of the group ${group} are finished: NATS has lost its consumer ${CONSUMER_PREFIX}${group}; ` +
-      `if you have lowered a limit of the server, restore that; otherwise run ollie jobs delete -g ${group}, and ` +
-      "start the group again with --since"),
+    markPublic(
+      `cannot tell which jobs of the group ${group} are finished: NATS has lost its consumer ${CONSUMER_PREFIX}${group}; ` +
+        `if you have lowered a limit of the server, restore that; otherwise run ollie jobs delete -g ${group}, and ` +
+        "start the group again with --since",
+    ),
   );
 }
 
