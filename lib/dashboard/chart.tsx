@@ -12,7 +12,7 @@ import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { showsHistory } from "./events/state.ts";
 import { navigate, view } from "./events/view.ts";
-import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
+import { formatCount, formatExactDuration, formatLocalTime, pluralize } from "./format.ts";
 import { activityScan, canReadHistory, connection, currentTime, isConnected, listUncountedSpans } from "./state.ts";
 import { formatUncounted, renderScanButton } from "./status.tsx";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
@@ -38,7 +38,7 @@ export function Chart() {
   const lacksStored = gaps.some((gap) => gap === activityScan.uncounted);
   const atLeast = gaps.length > 0 ? "≥ " : "";
   const total = bars.value.reduce((sum, { count }) => sum + count, 0);
-  const barDuration = formatDuration(first.until - first.since);
+  const barDuration = formatExactDuration(first.until - first.since);
   const summary = `${atLeast && "At least "}${pluralize(total, "event")} since ${formatLocalTime(since)}`;
   const hint = canReadHistory.value && <span class="with-mouse">. Drag over the bars to list their events</span>;
   const remainder = lacksStored ? formatUncounted(activityScan) : undefined;

@@ -67,7 +67,7 @@ export function formatFullTime(time: string): string {
 }
 
 /** Formats a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
-export function formatDuration(milliseconds: number): string {
+export function formatExactDuration(milliseconds: number): string {
   const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"]] as const;
   const [size, unit] = units.find(([size]) => milliseconds % size === 0) ?? [1000, "s"];
   return `${milliseconds / size} ${unit}`;

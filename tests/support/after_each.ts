@@ -3,7 +3,7 @@
  * `deno task test` preloads this module, and `temporary.ts` imports it for a plain `deno test`.
  */
 import { hasWaitingTasks, queueMacrotask, yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
-import { hasWaitingTurns } from "./waiting_turns.ts";
+import { hasWaitingTurns } from "../../lib/platform/async/fair_share.ts";
 
 const { setTimeout } = globalThis;
 

@@ -9,6 +9,7 @@ import {
   classifyHttpStatus,
   ERROR_CODE_HEADER,
   type ErrorCode,
+  type ErrorText,
   parseErrorCode,
 } from "../../platform/errors/bus_error.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
@@ -74,7 +75,7 @@ export function formatHttpRefusal({ status, code, text, tokenLength }: HubRespon
  */
 export function checkStatus(
   response: HubResponse,
-  describe = (reason: string): ConstructorParameters<typeof BusError>[1] => reason,
+  describe = (reason: string): ErrorText => reason,
 ): HubResponse {
   if (response.status >= 200 && response.status <= 299) return response;
   const message = describe(formatHttpRefusal(response));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode, locateText } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import { NO_RESPONSE_REMEDY } from "../../platform/network/response_timeout.ts";
 import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../platform/runtime/errors.ts";
@@ -36,6 +36,14 @@ const TRANSIENT_REPLY =
 /** ACL denials. Inside a script they begin with `ERR`, not `NOPERM`, and Redis and Valkey word them differently. */
 export const FORBIDDEN_REPLY = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
 
+/** The reasons why a server takes no events, by the first word of its reply. The clients of a hub may read them. */
+const WRITE_REFUSALS: Readonly<Record<string, string | undefined>> = {
+  OOM:
+    "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with ollie hub --retention",
+  READONLY: "takes no events, since it is a replica; name the primary server",
+  MISCONF: "takes no events, since it cannot write them to its disk; its log says why",
+};
+
 /** Errors of the library and of sockets, each in plain words. */
 const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string, kind?: SocketFailure])[] = [
   [/ECONNREFUSED/, "connection refused"],
@@ -67,13 +75,11 @@ export function classifyError(error: unknown, address: RedisAddress): BusError |
     if (TRANSIENT_REPLY.test(error.message)) return new RedisConnectionError(error.message);
     const [, format] = FORMAT_REPLY.exec(error.message) ?? [];
     if (format !== undefined) return createFormatError(address, format);
-    return new BusError(
-      classifyReply(error.message),
-      `${address.redacted} ${describeErrorReply(error.message, address)}`,
-      {
-        cause: error,
-      },
-    );
+    const refusal = WRITE_REFUSALS[error.message.split(" ")[0]];
+    const text = refusal === undefined
+      ? `${address.redacted} ${describeErrorReply(error.message, address)}`
+      : locateText(address.redacted, (bus) => `${bus} ${refusal}`);
+    return new BusError(classifyReply(error.message), text, { cause: error });
   }
   const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(errorMessage(error)) ?? [];
   if (error instanceof Deno.errors.NotCapable || refusedHost !== undefined) {
@@ -112,12 +118,6 @@ function describeErrorReply(message: string, { key = "" }: RedisAddress): string
       return `does not permit this user to do it (${message}); its ACL needs the rights that docs/reference/redis.md lists`;
     case "WRONGTYPE":
       return `has a value that is not a stream at the key ${JSON.stringify(key)}; choose another key`;
-    case "OOM":
-      return "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with ollie hub --retention";
-    case "READONLY":
-      return "takes no events, since it is a replica; name the primary server";
-    case "MISCONF":
-      return "takes no events, since it cannot write them to its disk; its log says why";
   }
   return `has refused a command: ${message}`;
 }

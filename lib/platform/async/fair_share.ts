@@ -156,6 +156,11 @@ export class FairQueue {
     return this.#readyAccounts.size;
   }
 
+  /** Whether no task waits, not even one of an account that sits out. */
+  get isEmpty(): boolean {
+    return this.#tasks.size === 0;
+  }
+
   /** Resolves when {@linkcode resumeNext} reaches the running task. */
   wait(): Promise<void> {
     return new Promise((resolve) => this.push(resolve));
@@ -243,6 +248,11 @@ export function waitForTurn(): Promise<void> {
 export function waitForLongTurn(): Promise<void> {
   realTime.queueMicrotask(dispatchTurns);
   return longTurns.wait();
+}
+
+/** Whether a task waits for its turn. It does so even after its server has closed. */
+export function hasWaitingTurns(): boolean {
+  return !shortTurns.isEmpty || !longTurns.isEmpty;
 }
 
 /** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */

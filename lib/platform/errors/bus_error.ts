@@ -18,7 +18,19 @@ export interface PublicText {
 /** The message of an error. A server writes a plain string only to its log, since it may name a path or an address. */
 export type ErrorText = string | PublicText;
 
-/** Marks a message that clients may read. It must contain no location of a bus, and no text of a foreign error. */
+/**
+ * Marks a message that clients may read. It must contain no location of a bus, and no text of a foreign error.
+ *
+ * @example
+ * ```ts
+ * import { BusError } from "@ollie/ollie";
+ * import { markPublic } from "@ollie/ollie/unstable/backend";
+ * import assert from "node:assert/strict";
+ *
+ * const error = new BusError("refused", markPublic("the bus takes only text"));
+ * assert.equal(error.publicText?.format(), "the bus takes only text");
+ * ```
+ */
 export function markPublic(message: string): PublicText {
   return { format: () => message };
 }

@@ -7,7 +7,7 @@ import { toPrintable, toSingleLine } from "../encoding/printable.ts";
 import { throttleLog } from "../runtime/throttle_log.ts";
 
 /** A client, as far as the server knows it. */
-export interface DroppedClient {
+interface DroppedClient {
   /** Number of the client's connection. */
   readonly id?: number;
   /** Name of the client's token, or its identifier in MQTT. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { runForAll } from "../../platform/async/fair_share.ts";
-import { finishSlicedTask } from "../../platform/async/sliced_task.ts";
+import { finishInTurns } from "../../platform/async/steps_in_turns.ts";
 import type { Steps } from "../../platform/async/steps.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
@@ -118,7 +118,7 @@ export class Presence {
     this.#changedRooms.add(room);
     this.#reportTimer ??= realTime.setTimeout(() => {
       this.#reportTimer = undefined;
-      runForAll(() => finishSlicedTask(this.#reportChangedRooms(), () => this.#rooms.size > 0));
+      runForAll(() => finishInTurns(this.#reportChangedRooms(), () => this.#rooms.size > 0));
     }, REPORT_DELAY_MS);
   }
 

@@ -65,7 +65,8 @@ function parseNextOccurrence(text: string, now: Date): number | undefined {
   // The library also finds a time within other words, and a period.
   if (found?.text !== text || found.end) return undefined;
   const next = found.date();
-  if (!found.start.isCertain("weekday") || found.start.isCertain("day")) return next.getTime();
+  if (!found.start.isCertain("weekday")) return next.getTime();
+  if (found.start.isCertain("day")) return found.start.get("weekday") === next.getDay() ? next.getTime() : undefined;
   // In ntfy, a weekday is never today, and a weekday alone keeps the time of day.
   if (next.toDateString() === now.toDateString()) next.setDate(next.getDate() + 7);
   if (/^[a-z]+$/.test(text)) next.setHours(now.getHours(), now.getMinutes(), now.getSeconds());

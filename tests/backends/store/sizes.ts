@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { registerHooks } from "node:module";
 
 const STORE_URL = new URL("../../../lib/backends/store/", import.meta.url).href;
+const STEPS_URL = new URL("../../../lib/platform/async/steps.ts", import.meta.url).href;
 
 /**
  * Imports a module, and replaces the values of constants in the modules of the store that it loads. They stay replaced
@@ -24,7 +25,7 @@ export async function importWithSizes<Module>(
   const hooks = registerHooks({
     load(url, context, loadNext) {
       const loaded = loadNext(url, context);
-      if (loaded instanceof Promise || !url.startsWith(STORE_URL)) return loaded;
+      if (loaded instanceof Promise || !(url.startsWith(STORE_URL) || url === STEPS_URL)) return loaded;
       return { ...loaded, source: String(loaded.source).replace(/\bconst ([A-Z_]+) = [\d_]+;/g, replaceSize) };
     },
   });

@@ -131,3 +131,19 @@ Deno.test("a client of a chained hub learns what is wrong with its own request",
     assert(!stdout.includes(`:${parsePort(address)}`), stdout);
   }
 });
+
+Deno.test("a client learns that the memory of Redis is full", async () => {
+  await using redis = await TestRedis.start();
+  await using servers = await startServers(redis.url());
+  const publish = () => shell(`curl -s -m 20 -d x ${servers.hub}/pub/t`);
+  await publish();
+  await redis.run("CONFIG", "SET", "maxmemory", "1");
+  const { stdout } = await publish();
+  assert.match(stdout, /^the bus takes no more events, since its memory is full/);
+});
+
+Deno.test("a client that retries jobs in another state learns which state it may name", async () => {
+  await using servers = await startServers("mem:");
+  const { stdout } = await shell(`curl -s -m 20 -X POST '${servers.hub}/work/g/retry?state=running'`);
+  assert.match(stdout, /^state= takes dead, not "running"/);
+});

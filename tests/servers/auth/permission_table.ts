@@ -19,6 +19,7 @@ import { MemoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { scopeKey } from "../../../lib/core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../../lib/core/event/headers.ts";
 import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { hasWaitingTurns } from "../../../lib/platform/async/fair_share.ts";
 import { formatLeaseToken } from "../../../lib/protocols/hub/lease_token.ts";
 import { Access, type AccessOptions, type TokenVerifier } from "../../../lib/servers/auth/access.ts";
 import { SEQUENCE_HEADER } from "../../../lib/servers/ntfy/message.ts";
@@ -27,7 +28,6 @@ import type { Served } from "../../../lib/servers/shared/listening.ts";
 import { until } from "../../support/deadline.ts";
 import { awaitReady, take, takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { hasWaitingTurns } from "../../support/waiting_turns.ts";
 
 const COLUMNS = ["no token", "other user", "revoked", "narrowed", "right token"] as const;
 

@@ -29,13 +29,23 @@ Deno.test("a delay in words ends at the next such moment", () => {
       ["Tuesday, 7am", "13T07:00"],
       ["Tuesday, 7pm", "13T19:00"],
       ["20 January, 9am", "20T09:00"],
+      ["Monday, Jan 12, 9am", "12T09:00"],
     ]
   ) assert.deepEqual(parseOnTuesday(text), new Date(`2099-01-${due}`), text);
 });
 
 Deno.test("a delay in words is refused when it is past, ambiguous, partly unknown or too long", () => {
   const past = ["yesterday", "last Monday", "today, 10am"];
-  const unclear = ["10", "5/1", "13pm", "2099-02-30", "10am to 11am", "not tomorrow", "tomorrow, 25:00"];
+  const unclear = [
+    "10",
+    "5/1",
+    "13pm",
+    "2099-02-30",
+    "10am to 11am",
+    "not tomorrow",
+    "tomorrow, 25:00",
+    "Friday, Jan 12",
+  ];
   for (const text of [...past, ...unclear, `tomorrow${" ".repeat(60)}10am`]) {
     assert.throws(() => parseOnTuesday(text), { message: /^cannot delay the message until / }, text);
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { BoundedMap } from "../../../platform/runtime/bounded_map.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 
 /**
@@ -37,7 +38,7 @@ export abstract class Interest<Entry extends InterestEntry> {
   protected readonly entries = new Map<string, Entry>();
   readonly #unusedTtlMs: number;
   /** The names without readers, each with the time to drop it. The next one comes first. */
-  readonly #unused = new Map<string, number>();
+  readonly #unused = new BoundedMap<string, number>(MAX_UNUSED_NAMES, (name) => this.dropUnused(name));
   #timer: Timer | undefined;
 
   /** @param unusedMs how long to keep a name without readers, in milliseconds */
@@ -66,8 +67,6 @@ export abstract class Interest<Entry extends InterestEntry> {
     // Do not cache a refusal: the permissions may change.
     if (entry.refusal !== undefined) return this.dropUnused(name);
     this.scheduleDrop(name);
-    const [oldest] = this.#unused.keys();
-    if (this.#unused.size > MAX_UNUSED_NAMES) this.dropUnused(oldest);
   }
 
   /** Stops the expiry timer. */
@@ -83,7 +82,6 @@ export abstract class Interest<Entry extends InterestEntry> {
 
   /** Starts or restarts the expiry time of an unused name. */
   protected scheduleDrop(name: string): void {
-    this.#unused.delete(name);
     this.#unused.set(name, realTime.now() + this.#unusedTtlMs);
     this.#timer ??= realTime.setTimeout(this.#dropExpired, this.#unusedTtlMs);
   }

@@ -431,7 +431,7 @@ export const GET_JOB_PAYLOAD = {
 } satisfies Operation;
 
 const DROP_QUERY = v.strictObject({
-  state: describeOptional(v.picklist(["dead"]), "With `dead`, a job in another state is skipped."),
+  state: describeOptional(createEnumParameter(["dead"]), "With `dead`, a job in another state is skipped."),
 });
 
 const RETRY_QUERY = v.strictObject({

@@ -7,7 +7,7 @@
 import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
-import { endExpiredTurn } from "../../../platform/async/sliced_task.ts";
+import { endExpiredTurn } from "../../../platform/async/steps_in_turns.ts";
 import type { Steps } from "../../../platform/async/steps.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
 import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";

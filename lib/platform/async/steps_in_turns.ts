@@ -30,6 +30,6 @@ export function runInTurn(task: Steps, shouldSuspend = isTurnOver): boolean {
  *
  * @param shouldContinue called before each turn; returning `false` cancels the task
  */
-export async function finishSlicedTask(task: Steps, shouldContinue: () => boolean): Promise<void> {
+export async function finishInTurns(task: Steps, shouldContinue: () => boolean): Promise<void> {
   do await waitForTurn(); while (shouldContinue() && !runInTurn(task));
 }
