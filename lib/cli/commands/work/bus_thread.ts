@@ -85,8 +85,10 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     else pending.get(data.name)?.perform(data.action);
   };
   // The bus may wait for a server without a limit.
-  const checkDrain = drains && await Promise.race([beginDrain(bus, group, filters), waitForAbort(stopping.signal)]);
-  if (checkDrain === undefined) return undefined;
+  const checkDrain = drains
+    ? await Promise.race([beginDrain(bus, group, filters), waitForAbort(stopping.signal)])
+    : undefined;
+  if (stopping.signal.aborted) return undefined;
 
   /** Lets the main thread run one command for some jobs. If one of them is aborted, it stops the command. */
   async function relayCommand(jobs: readonly RawJob[]): Promise<JobResult> {
