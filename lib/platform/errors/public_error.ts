@@ -33,6 +33,7 @@ const SQLITE_FULL = 13;
 function findSystemReason(error: unknown): string | undefined {
   if (isDiskFull(error) || Object(error).errcode === SQLITE_FULL) return "no space left on device";
   if (isSystemError(error, "PermissionDenied")) return "permission denied";
+  if (hasCode(error, "EIO")) return "input/output error";
   if (hasCode(error, "EROFS")) return "read-only file system";
   return isOutOfDescriptors(error) ? "too many open files" : undefined;
 }

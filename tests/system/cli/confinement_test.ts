@@ -88,7 +88,7 @@ Deno.test("a writer of a bus cannot redirect an event of root's hub", async () =
   await using hub = machine.start("root", "hub --listen 0 $bus", `${RACE} TARGET=planted`);
   await hub.stderr.next();
   const [url] = /\w+:\/\/\S+/.exec(await hub.stderr.next() ?? assert.fail("it has exited")) ?? assert.fail();
-  assert.match((await machine.run("member", `ollie pub -d x ${url} a`)).stderr, /cannot publish/);
+  assert.match((await machine.run("member", `ollie pub -d x ${url} a`)).stderr, /permission denied/);
   assert(!exists(`${machine.path}/root/planted`));
 });
 

@@ -9,7 +9,7 @@ import { correctCharset } from "../../../core/event/charset.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
+import { BusError, locateText, wrapError } from "../../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
@@ -83,7 +83,7 @@ export class DirectoryPublisher implements Publisher {
     } catch (error) {
       if (error instanceof BusError) throw error;
       if (mayBeRefusedName(error) && refusesColons(this.bus.path)) {
-        throw wrapError(error, `cannot publish to ${this.bus.name}: ${NO_COLONS_REASON}`);
+        throw wrapError(error, locateText(this.bus.name, (bus) => `cannot publish to ${bus}: ${NO_COLONS_REASON}`));
       }
       const isDenied = error instanceof Deno.errors.PermissionDenied;
       const remedy = isDenied ? "; ollie doctor checks the permissions of a bus" : "";
