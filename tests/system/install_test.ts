@@ -28,7 +28,7 @@ class User implements Disposable {
   constructor() {
     Deno.chmodSync(this.path, 0o755);
     Deno.mkdirSync(this.home);
-    for (const name of ["cli.ts", "mod.ts", "deno.json", "deno.lock", "lib", "tools"]) {
+    for (const name of ["cli.ts", "mod.ts", "deno.json", "deno.lock", "package.json", "lib", "tools"]) {
       cpSync(new URL(name, ROOT), `${this.checkout}/${name}`, { recursive: true });
     }
     Deno.copyFileSync(Deno.execPath(), `${this.checkout}/deno`);

@@ -13,7 +13,7 @@ const FAILING = 'Deno.test("fails", () => { throw new Error("the reason"); });';
 function createCheckout(tests: Record<string, string>) {
   const directory = temporaryDirectory();
   const { path } = directory;
-  for (const part of ["cli.ts", "mod.ts", "deno.json", "deno.lock", "lib", "tools", "tests/support"]) {
+  for (const part of ["cli.ts", "mod.ts", "deno.json", "deno.lock", "package.json", "lib", "tools", "tests/support"]) {
     cpSync(new URL(part, ROOT), `${path}/${part}`, { recursive: true });
   }
   for (const [file, source] of Object.entries(tests)) {
