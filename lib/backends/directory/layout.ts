@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { BusError, locateText } from "../../platform/errors/bus_error.ts";
 import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import { requestLinkTarget } from "../../platform/files/permission_prompt.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
@@ -94,7 +95,9 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
     throw new Error(`${path} is not a directory, or its path contains a broken symbolic link`);
   }
   // A delayed event would otherwise be accepted, and fail only when it is due.
-  if (subdirectory === "work" && refusesColons(busPath)) throw new Error(NO_COLONS_REASON);
+  if (subdirectory === "work" && refusesColons(busPath)) {
+    throw new BusError("failed", locateText(busPath, (bus) => `cannot use ${bus}: ${NO_COLONS_REASON}`));
+  }
   // A user who can open a database can lock it for ever.
   const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
   createDirectory(path, inheritPermissions(statForUsers(busPath, getParentDirectory(path)), kind));
