@@ -1,5 +1,5 @@
 /**
- * The conformance suite: the tests that Ollie's backends pass, for a backend of your own. `docs/guides/backend.md`
+ * The conformance suite: the tests that Ollie's backends pass, for a backend of your own. `examples/backend/README.md`
  * shows how to run it.
  *
  * @module

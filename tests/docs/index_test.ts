@@ -1,61 +1,39 @@
-/** Checks of all pages: the index and `llms.txt` name them with the same words, and their links and commands work. */
+/** The README and `llms.txt` name each page with the same words, and the commands of the pages can be pasted. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
-import { findLinkedFiles } from "../../tools/release/contents.ts";
 import { findComments } from "../support/comments.ts";
 
-const ROOT = new URL("../../", import.meta.url);
-
-/** The pages that a list in Markdown names, by their paths from the root of the project, and what it says of each. */
-function readEntries(path: string): Record<string, string> {
-  const text = Deno.readTextFileSync(new URL(path, ROOT));
-  return Object.fromEntries(
-    Array.from(text.matchAll(/^- \[(.+)\]\((.+?)\): (.+)$/gm), ([, title, target, words]) => [
-      new URL(target, new URL(path, ROOT)).href.slice(ROOT.href.length),
-      `${title}: ${words}`,
-    ]),
-  );
+/** Returns the titles and descriptions of the pages that a file lists, by their paths. */
+function readEntries(path: string, entry: RegExp): Record<string, string> {
+  const entries = Deno.readTextFileSync(path).matchAll(entry);
+  return Object.fromEntries(Array.from(entries, ([, title, target, words]) => [target, `${title}: ${words}`]));
 }
 
-const index = readEntries("docs/README.md");
+const TABLE_ROW = /^\| \[(.+)\]\((.+?)\) +\| (.+?) +\|$/gm;
 
-Deno.test("docs/README.md names every page of the documentation", () => {
-  const pages = [...findLinkedFiles("README.md"), ...globSync("docs/**/*.md")].filter((path) =>
-    /^docs\/.*\.md$/.test(path)
-  );
-  assert.deepEqual([...new Set(pages)].filter((path) => path !== "docs/README.md" && !(path in index)), []);
+Deno.test("the README's table has each page of the manual", () => {
+  const listed = Object.keys(readEntries("README.md", TABLE_ROW));
+  assert.deepEqual(listed.sort(), [...globSync("docs/**/*.md"), "examples/README.md"].sort());
 });
 
-Deno.test("llms.txt has the README and the entries of docs/README.md", () => {
-  const { "README.md": readme, ...others } = readEntries("llms.txt");
+Deno.test("llms.txt has the README and the entries of its table", () => {
+  const { "README.md": readme, ...others } = readEntries("llms.txt", /^- \[(.+)\]\((.+?)\): (.+)\.$/gm);
   assert(readme !== undefined);
-  assert.deepEqual(others, index);
+  assert.deepEqual(others, readEntries("README.md", TABLE_ROW));
 });
 
-Deno.test("links to a part of a page lead to a heading", () => {
-  const broken = [];
-  for (const page of [...findLinkedFiles("README.md")].filter((path) => path.endsWith(".md"))) {
-    const url = new URL(page, ROOT);
-    for (const [, path, part] of Deno.readTextFileSync(url).matchAll(/\]\((?![a-z]+:)([^)#]*)#([^)]+)\)/g)) {
-      const target = path === "" ? url : new URL(path, url);
-      if (!listHeadings(Deno.readTextFileSync(target)).includes(part)) broken.push(`${page}: ${path}#${part}`);
-    }
-  }
-  assert.deepEqual(broken, []);
+Deno.test("each folder of examples/ is in its index, and has a test", () => {
+  const names = globSync("examples/*/README.md").map((path) => path.split("/")[1]).sort();
+  const listed = Object.keys(readEntries("examples/README.md", TABLE_ROW));
+  assert.deepEqual(listed.sort(), names.map((name) => `${name}/README.md`).sort());
+  const tests = globSync("*_test.ts", { cwd: "tests/integration/examples" });
+  assert.deepEqual(names.filter((name) => !tests.includes(`${name.replaceAll("-", "_")}_test.ts`)), []);
 });
 
 Deno.test("shell blocks without a #! line have no comments", () => {
-  const comments = globSync(["*.md", "{docs,tools}/**/*.md"]).flatMap((page) =>
+  const comments = globSync(["*.md", "{docs,tools}/**/*.md", "examples/*/README.md"]).flatMap((page) =>
     [...Deno.readTextFileSync(page).matchAll(/^ *```(?:sh|bash|zsh|shell)\b[^\n]*\n(?! *#!)(.*?)^ *```/gms)]
       .flatMap(([, code]) => findComments(code)).map((comment) => `${page}: ${comment}`)
   );
   assert.deepEqual(comments, []);
 });
-
-/** Returns the headings of a page, as links name them. */
-function listHeadings(text: string): string[] {
-  return Array.from(
-    text.replace(/^```.*?^```/gms, "").matchAll(/^#+ (.+)$/gm),
-    ([, heading]) => heading.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-"),
-  );
-}

@@ -120,10 +120,13 @@ Deno.test("the polling loop of the docs passes such payloads", async () => {
   const bus = `${directory.path}/a`;
   await publishPayloads(bus, "order.new");
   await using servers = await startServers(bus);
-  const page = Deno.readTextFileSync(new URL("../../docs/reference/http.md", import.meta.url));
+  const page = Deno.readTextFileSync(new URL("../../docs/http.md", import.meta.url));
   const [loop] = /^\[ -s place \].*?^done$/ms.exec(page) ?? assert.fail("the page has no polling loop");
-  const script = loop.replace(/^done$/m, `[ $((++count)) = ${PAYLOADS.length} ] && break\ndone`);
-  const { stdout, stderr } = await shell(script, { cwd: directory.path, env: { hub: servers.hub } });
+  const script = loop.replace("http://127.0.0.1:8080", servers.hub).replace(
+    /^done$/m,
+    `[ $((++count)) = ${PAYLOADS.length} ] && break\ndone`,
+  );
+  const { stdout, stderr } = await shell(script, { cwd: directory.path });
   assert.equal(stderr, "");
   assert.equal(new Set(stdout.trim().split("\n").map((line) => JSON.parse(line).id)).size, PAYLOADS.length);
 });

@@ -1,7 +1,7 @@
-/** The cluster of docs/guides/cluster.md under one fault of each kind. `deno task chaos` is the long run. */
+/** The cluster of examples/cluster under one fault of each kind. `deno task chaos` is the long run. */
 import assert from "node:assert/strict";
 
-Deno.test("the guide's cluster loses no event or job under kills, pauses, partitions and a loss of quorum", async () => {
+Deno.test("the example cluster loses no event or job under kills, pauses, partitions and a loss of quorum", async () => {
   const args = ["run", "--allow-all", "tools/bench/chaos.ts", "--minutes", "0"];
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   const report = new TextDecoder().decode(stdout);

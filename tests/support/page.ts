@@ -5,7 +5,7 @@
  * A block is `sh`, or `sh background` for programs that run until the end of the page, or `cron` for lines of a
  * crontab. A `text` block has the output of the block before it. If that block prints nothing, it has the output of the
  * last program in the background. A block marked `ignore` needs another machine. One marked `mount` needs a kernel that
- * mounts, so `tests/integration/docs/mount_test.ts` runs it.
+ * mounts, so `tests/integration/docs/mount_test.ts` runs it. One marked `separate` has a test of its own.
  */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
@@ -54,19 +54,10 @@ const READY =
   /^ollie \w+: (serving|copying from|there is no bus|working on|.* is missing)|Server is ready|Watches established/;
 
 /** Ports that pages name. The tests use free ones in their place. */
-const PORTS = /\b(808\d|3000|4222|1883|6379)\b/g;
+const PORTS = /\b(808\d|3000|4222|1883|2586|6379)\b/g;
 
 /** Python with the libraries that the examples import. `.ci/install` makes it. */
 export const PYTHON = "python3-guide";
-
-/** Writes each `python` block of a page into the file that its first line names, with `ports` in place of the page's. */
-export function writePythonFiles(page: string, home: string, ports: Readonly<Record<string, number>>): void {
-  for (const { language, code } of parseExamples(page)) {
-    const [, name] = /^# (\w+\.py)\n/.exec(code) ?? [];
-    if (language !== "python" || name === undefined) continue;
-    Deno.writeTextFileSync(`${home}/${name}`, code.replace(PORTS, (port) => `${ports[port]}`));
-  }
-}
 
 /**
  * Writes each example whose first line is a comment with a file's path into that file.
@@ -117,11 +108,9 @@ export async function runPage(page: string, options: PageOptions = {}): Promise<
   for (const port of ["8080", ...examples.flatMap(({ code }) => code.match(PORTS) ?? [])]) {
     free[port] ??= await freePort();
   }
-  writePythonFiles(page, home, free);
   const homeInShell = home.replaceAll(" ", "\\ ");
   const adapted = (code: string) =>
     definition + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
-      .replace(/^python3(?= .*\.py$)/gm, PYTHON)
       .replaceAll("sqlite:../", "sqlite:")
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${homeInShell}/tmp/`).replaceAll("~/", `${homeInShell}/`).replace(PORTS, (port) =>

@@ -1,4 +1,4 @@
-/** `deno task bench --write` turns rows into the tables of docs/benchmarks.md. */
+/** `deno task bench --write` turns rows into the tables of docs/benchmarks-all.md. */
 import assert from "node:assert/strict";
 import { formatTable, replaceSection } from "../../tools/bench/report.ts";
 
@@ -9,9 +9,19 @@ Deno.test("a ratio is above 1 when Ollie has the higher rate or the shorter time
     { label: "memory", unit: "MB", value: 80 },
   ]);
   assert.deepEqual(table.split("\n").slice(2), [
-    "| events | 30,000/s | Bun: 15,000/s | 2.00 × |",
-    "| one event | 0.5 ms | Bun: 2 ms | 4.00 × |",
+    "| events | 30,000/s | Bun: 15,000/s | 2 × |",
+    "| one event | 0.5 ms | Bun: 2 ms | 4 × |",
     "| memory | 80 MB |  |  |",
+  ]);
+});
+
+Deno.test("a ratio within the noise is shown as level", () => {
+  const table = formatTable([79, 81, 124, 127].map((value) => ({ label: "", unit: "/s", value, baseline: ["", 100] })));
+  assert.deepEqual(table.split("\n").slice(2).map((line) => line.split("|")[4].trim()), [
+    "0.79 ×",
+    "level",
+    "level",
+    "1.3 ×",
   ]);
 });
 

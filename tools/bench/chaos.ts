@@ -1,5 +1,5 @@
 /**
- * Runs the cluster of docs/guides/cluster.md under kills, pauses, partitions and losses of quorum, while clients
+ * Runs the cluster of examples/cluster under kills, pauses, partitions and losses of quorum, while clients
  * publish, subscribe and work. Prints the longest stalls of each fault, and fails if a guarantee was violated. It needs
  * root, and the programs of `.ci/install`.
  *

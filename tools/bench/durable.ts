@@ -37,16 +37,11 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
   for (const [protocol, connect] of Object.entries(CLIENTS)) {
     for (const hasToken of [false, true]) {
       const options = hasToken ? ["--tokens", tokens] : [];
-      const rate = (...extraArgs: string[]) => () =>
-        measure(
-          Deno.makeTempDirSync({ dir: scratch }),
-          connect,
-          [...options, ...extraArgs],
-          hasToken ? token : undefined,
-        );
-      const [value, unsynced] = await runInterleaved(ROUNDS, rate(), rate("--no-sync"));
-      const label = `${protocol}${hasToken ? ", with a token" : ""}`;
-      rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
+      const rate = () =>
+        measure(Deno.makeTempDirSync({ dir: scratch }), connect, options, hasToken ? token : undefined);
+      // The rate at which the file system creates files varies too much for a comparison with `--no-sync`.
+      const [value] = await runInterleaved(ROUNDS, rate);
+      rows.push({ label: `${protocol}${hasToken ? ", with a token" : ""}`, unit: "/s", value });
     }
   }
   const cases = [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], ["200 `Spoke`s", 200]] as const;

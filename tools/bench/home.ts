@@ -13,7 +13,7 @@ import { Server } from "./server.ts";
 const TOPIC = "sensor.kitchen";
 const PAYLOAD = "21.5";
 
-/** The retention of docs/guides/home-server.md. */
+/** The retention of docs/operations/deploy.md. */
 const KEPT_EVENTS = 1000;
 const RETENTION = ["--retention", `topic=sensor.>,keep=${KEPT_EVENTS}`, "--retention", "older-than=365d"];
 

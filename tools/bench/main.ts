@@ -1,14 +1,15 @@
 /**
  * Runs the benchmarks. `deno task bench hub redis` prints the tables of some parts, and `deno task bench` those of all.
- * `deno task bench --write` also writes them into docs/benchmarks.md. Each part runs the executable of the current
- * source, or the one that the variable OLLIE names.
+ * `deno task bench --write` also writes them into docs/benchmarks-all.md, and a selection into docs/benchmarks.md. Each
+ * part runs the executable of the current source, or the one that the variable OLLIE names.
  */
 import { fileURLToPath } from "node:url";
 import { compileOllie } from "../release/executable.ts";
 import { interruptSignal, runInterruptibly, sleep } from "./interrupt.ts";
 import { createTemporaryDirectory, execute } from "./measure.ts";
 import { PARTS } from "./parts.ts";
-import { PAGE, replaceSection } from "./report.ts";
+import { FULL_PAGE, replaceSection, SHORT_PAGE } from "./report.ts";
+import { updateSelection } from "./selection.ts";
 import { describeDate, describeSetup } from "./setup.ts";
 
 /** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
@@ -47,13 +48,17 @@ async function main(): Promise<number> {
     else await report(name, `${table}\n\n${describeDate()}`);
   }
   if (failed.length > 0) console.error(`cannot measure ${failed.join(", ")}: see the errors above`);
+  else if (shouldWrite) await editPage(SHORT_PAGE, (page) => updateSelection(page, Deno.readTextFileSync(FULL_PAGE)));
   return failed.length > 0 ? 1 : 0;
 }
 
-async function writeSections(sections: readonly string[], text: string): Promise<void> {
-  const page = sections.reduce((page, section) => replaceSection(page, section, text), Deno.readTextFileSync(PAGE));
-  Deno.writeTextFileSync(PAGE, page);
-  await execute([Deno.execPath(), "fmt", "--quiet", PAGE]);
+function writeSections(sections: readonly string[], text: string): Promise<void> {
+  return editPage(FULL_PAGE, (page) => sections.reduce((page, section) => replaceSection(page, section, text), page));
+}
+
+async function editPage(path: string, edit: (page: string) => string): Promise<void> {
+  Deno.writeTextFileSync(path, edit(Deno.readTextFileSync(path)));
+  await execute([Deno.execPath(), "fmt", "--quiet", path]);
 }
 
 /**

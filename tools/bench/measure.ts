@@ -26,7 +26,7 @@ export type Unit =
   | "events"
   | "wake-ups/s";
 
-/** A line of a table of docs/benchmarks.md. */
+/** A line of a table of docs/benchmarks-all.md. */
 export interface Row {
   readonly label: string;
   readonly unit: Unit;

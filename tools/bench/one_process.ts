@@ -8,7 +8,7 @@ import { startOllie } from "./server.ts";
 /** Number of events that each interface publishes. */
 const EVENTS = 2500;
 
-/** Returns the rows for docs/benchmarks.md. */
+/** Returns the rows for docs/benchmarks-all.md. */
 export async function measureAllProtocols(scratch: string): Promise<Row[]> {
   const [socket, mqttPort, ntfyPort] = [`unix:${scratch}/s`, await freePort(), await freePort()];
   const listenerArgs = ["--9p", socket, "--mqtt", `${mqttPort}`, "--ntfy", `${ntfyPort}`];

@@ -1,5 +1,5 @@
 /**
- * The parts of the benchmarks, one for each table of docs/benchmarks.md. As a program, `parts.ts NAME DIRECTORY` runs
+ * The parts of the benchmarks, one for each table of docs/benchmarks-all.md. As a program, `parts.ts NAME DIRECTORY` runs
  * one part and prints its table.
  */
 import { benchAged } from "./aged.ts";

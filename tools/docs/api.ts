@@ -11,7 +11,7 @@ import { findReachedNodes, loadDeclarations } from "../release/npm_types.ts";
 /** Types that stable signatures name, but that are outside semantic versioning themselves. */
 const UNSTABLE_TYPES = ["RawBus", "Transport"];
 
-/** Entry points that docs/stability.md calls experimental. */
+/** Entry points that docs/operations/backup-and-upgrade.md calls experimental. */
 const EXPERIMENTAL_ENTRIES = ["./iroh", "./ntfy", "./redis"];
 
 const HEADING = `// The stable API of Ollie: the exports of each entry point, and then all types that they refer to.

@@ -1,6 +1,6 @@
 /**
- * The table of docs/reference/permissions.md: `deno task permissions` prints it. That the flags suffice, and that none
- * of them can be left out, is tested (`tests/integration/docs/permissions_test.ts`).
+ * The table that `deno task permissions` prints, and of which docs/sandbox.md shows some rows.
+ * `tests/integration/docs/permissions_test.ts` checks that the flags suffice, and that each is needed.
  *
  * @module
  */

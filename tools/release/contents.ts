@@ -9,16 +9,6 @@ import { writeBundle } from "./bundle.ts";
 import { generateNotices, NOTICES } from "./notices.ts";
 import { ENTRY, ROOT } from "./program.ts";
 
-/** Files that belong in the archives although no document links to them. */
-export const UNLINKED_FILES = [
-  "docs/systemd/ollie-hub@.service",
-  "docs/systemd/ollie-hub-front@.service",
-  "docs/systemd/ollie-hub-front@.socket",
-  "docs/systemd/ollie-serve9p@.service",
-  "docs/systemd/ollie-work@.service",
-  "docs/systemd/ollie.conf",
-];
-
 /** Files with the output of ollie, and the arguments that print it. */
 export const GENERATED_FILES: Readonly<Record<string, readonly string[]>> = {
   "ollie.1": ["manual"],
@@ -49,11 +39,7 @@ export function findLinkedFiles(path: string, visited: Set<string> = new Set()):
 
 /** Returns all files. */
 export async function collectExtraFiles(): Promise<ArchivedFile[]> {
-  const copied = [...UNLINKED_FILES, ...findLinkedFiles("README.md")].map(async (path) => ({
-    path,
-    content: await Deno.readFile(new URL(path, ROOT)),
-    executable: false,
-  }));
+  const copied = Array.from(findLinkedFiles("README.md"), readProjectFile);
   const generated = Object.entries(GENERATED_FILES).map(async ([path, args]) => ({
     path,
     content: await captureOutput(args),
@@ -61,6 +47,12 @@ export async function collectExtraFiles(): Promise<ArchivedFile[]> {
   }));
   const client = { path: "spoke.js", content: new TextEncoder().encode(served["spoke.js"]), executable: false };
   return await Promise.all([...copied, ...generated, client, buildNoticesFile()]);
+}
+
+/** Reads a file of the project. A script is executable by its first line, since a checkout on Windows has no modes. */
+async function readProjectFile(path: string): Promise<ArchivedFile> {
+  const content = await Deno.readFile(new URL(path, ROOT));
+  return { path, content, executable: new TextDecoder().decode(content.subarray(0, 2)) === "#!" };
 }
 
 async function buildNoticesFile(): Promise<ArchivedFile> {

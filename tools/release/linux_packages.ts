@@ -1,6 +1,6 @@
 /**
- * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions and
- * the units for systemd.
+ * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions, the units
+ * for systemd and `backup-bus`.
  *
  * Reads the archives in dist/release, and writes the packages beside them:
  *
@@ -37,6 +37,7 @@ const SYSTEMD_UNITS = [
 /** The destinations of the files in an archive. */
 const INSTALLED_FILES = [
   { src: "ollie", dst: "/usr/bin/ollie" },
+  { src: "docs/operations/backup-bus", dst: "/usr/bin/backup-bus" },
   { src: "ollie.1", dst: "/usr/share/man/man1/ollie.1" },
   { src: "completions/ollie.bash", dst: "/usr/share/bash-completion/completions/ollie" },
   { src: "completions/ollie.fish", dst: "/usr/share/fish/vendor_completions.d/ollie.fish" },
@@ -51,6 +52,11 @@ const INSTALLED_FILES = [
   { dst: "/usr/share/doc/ollie", type: "dir" },
   { dst: "/usr/share/licenses/ollie", type: "dir" },
 ] as const;
+
+/** Paths of the manual's files that the packages take from an archive. */
+export const PACKAGED_DOCS: readonly string[] = INSTALLED_FILES.flatMap((file) =>
+  "src" in file && file.src.startsWith("docs/") ? [file.src] : []
+);
 
 /**
  * Builds a package.

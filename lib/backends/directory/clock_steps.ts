@@ -9,6 +9,9 @@
  * The file has a line `STEP DATE` for each event that was dated after the clock's new time, in order of publication.
  * It names no topic, so an erasure need not change it. Its modification time is just after the dates of the last step.
  *
+ * A step is missed if another program publishes first, or if only the clock of a client of a network file system is
+ * wrong. The later-dated event then stays the latest, as it can in a bus that gets both events by a link or an import.
+ *
  * @module
  */
 import { lstatIfExists } from "../../platform/files/paths.ts";

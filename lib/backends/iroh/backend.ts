@@ -22,7 +22,7 @@ export const iroh: Backend = {
   description: `ollie hub --iroh prints the address. Iroh connects the two machines peer-to-peer over QUIC, so the
 address needs no host name. If the hub requires authentication, add the token: iroh://SECRET:TOKEN@ENDPOINT.
 
-Iroh needs a native library, which the executable does not include. docs/reference/iroh.md shows how to install it.`,
+Iroh needs a native library, which the executable does not include. docs/hub.md#iroh shows how to install it.`,
   runsOn: "Deno",
   isShared: true,
   isClient: true,

@@ -57,7 +57,7 @@ async function importLibrary(): Promise<IrohLibrary> {
     throw new BusError(
       "unsupported",
       `cannot load the library of Iroh, which ollie does not include: ${errorReason(error)}; ` +
-        `put the file of the npm package @number0/iroh-${build} at ${path}, as docs/reference/iroh.md shows`,
+        `put the file of the npm package @number0/iroh-${build} at ${path}, as docs/hub.md#iroh shows`,
       { cause: error },
     );
   }

@@ -2,6 +2,8 @@
  * The bus `mem:`, which exists as long as its process, and does not store events. Each subscriber has a queue, and its
  * subscription fails if the queue overflows, so that no event is lost silently.
  *
+ * Its work groups need `node:sqlite`, which a browser lacks.
+ *
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";

@@ -11,6 +11,8 @@
  * | `schedule.copy.ID.SUBJECT`    | the schedule of its copy, if the event is a retained one |
  * | `due.event.…`, `due.copy.…`   | their output, on its way to the other streams            |
  *
+ * The TTL of a recurring event counts from when the server publishes it, even if that is late.
+ *
  * @see https://github.com/nats-io/nats-architecture-and-design/blob/main/adr/ADR-51.md
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The features of a directory and a SQLite bus that NATS lacks. Refusals and `ollie move` take their reasons from this
- * table, and `docs/reference/nats.md` shows it.
+ * table, and `docs/stores/nats.md` shows it.
  *
  * @module
  */

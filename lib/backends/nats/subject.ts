@@ -12,6 +12,8 @@
  * The name keeps its colon, so that `order.placed.>` selects no `order.placed:42`. The token `:` shows that the three
  * are one segment. It also keeps the subjects of a filter such as `a.*.b.>` from overlapping, which servers refuse.
  *
+ * NATS 2.9 allows a consumer one subject, so `order.*` reads `app.order.>` there.
+ *
  * @see https://docs.nats.io/nats-concepts/subjects
  * @module
  */

@@ -115,7 +115,7 @@ function describeErrorReply(message: string, { key = "" }: RedisAddress): string
     case "NOAUTH":
       return "requires a login: in the address, write USER:PASSWORD@ before the host";
     case "NOPERM":
-      return `does not permit this user to do it (${message}); its ACL needs the rights that docs/reference/redis.md lists`;
+      return `does not permit this user to do it (${message}); its ACL needs the rights that docs/stores/redis.md lists`;
     case "WRONGTYPE":
       return `has a value that is not a stream at the key ${JSON.stringify(key)}; choose another key`;
   }

@@ -30,7 +30,8 @@ copy replaces FILE once it is whole and synced, so a failure leaves an earlier b
 stop its programs, move its file away with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
 
 The copy has each event that was acknowledged before the command began, and only you can read it. ollie refuses to
-replace another bus, its backup, or a file with later events than BUS. For other stores, see docs/guides/backup.md.`,
+replace another bus, its backup, or a file with later events than BUS. For other stores, see
+docs/operations/backup-and-upgrade.md.`,
   options,
   examples: [
     ["ollie backup sqlite:bus.db backup.db", "back up a SQLite bus"],
@@ -53,7 +54,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError(
       `cannot back up ${
         redactSecrets(address)
-      }: it is not sqlite:FILE; ${remedy}for other stores, see docs/guides/backup.md`,
+      }: it is not sqlite:FILE; ${remedy}for other stores, see docs/operations/backup-and-upgrade.md`,
     );
   }
   if (/^sqlite:|^-$/.test(file)) throw new UsageError(`cannot back up to ${file}: name a file, such as backup.db`);

@@ -55,8 +55,7 @@ export const command: Command = {
     { value: "ACTION", words: ACTION_HELP },
     { value: "PATH", optional: true, suggestions: FILE_NAMES },
   ],
-  description: `Read and write the files of a 9P server, such as ollie serve9p, without mounting it. This is the client
-that is elsewhere called ollie-9p: for ollie-9p read event, write ollie 9p read event.`,
+  description: `Read and write the files of a 9P server, such as ollie serve9p, without mounting it.`,
   options,
   examples: [
     ["ollie 9p read event", "print each event as it arrives"],

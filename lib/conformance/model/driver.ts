@@ -150,7 +150,7 @@ class Driver implements AsyncDisposable {
     const errors = this.#model.listPublishErrors(draft);
     if (errors.length > 0) return await assertRefused(publish, errors);
     const mayReuseId = this.#subject.reusesIds && this.#model.collidesWithRemoved(draft);
-    // A cursor or a group may take such a copy for a repeat: see docs/limits.md.
+    // A cursor or a group may take such a copy for a repeat: see docs/guarantees.md.
     if (mayReuseId && this.#cursors.size + this.#model.groups.size > 0) return;
     // A backdated copy may overtake the events that no reader has seen.
     if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds({ last: 1 });

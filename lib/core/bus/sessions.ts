@@ -38,7 +38,10 @@ export interface SessionStore {
 export interface StoredWill {
   /** The event, as a text of the server. */
   readonly event: string;
-  /** How long the will waits for the client to return, in milliseconds. */
+  /**
+   * How long the will waits for the client to return, in milliseconds. After a crash, it counts from when another
+   * server releases the session.
+   */
   readonly delayMs: number;
 }
 

@@ -110,7 +110,7 @@ export function createFallbackId(time: string): string {
   return `${time}-unmarked`;
 }
 
-// Converts between a payload and its JSON value, for every interface. "Payload types" in `docs/reference/http.md` has
+// Converts between a payload and its JSON value, for every interface. "Payload types" in `docs/http.md` has
 // the rule.
 
 /** Headers of an event: text by names in lower case, such as `{ "content-type": "image/png" }`. */

@@ -1,6 +1,8 @@
 /**
  * The type of a value after its way through JSON. These types follow `values.ts` and `JSON.stringify`.
  *
+ * The compiler cannot see that `NaN` and `Infinity` arrive as `null`, or that the getters of a class are missing.
+ *
  * @module
  */
 

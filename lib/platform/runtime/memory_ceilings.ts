@@ -4,6 +4,9 @@
  * All of them follow one number, the memory of the process. The table is for 512 MB: a hub should fit in that when any
  * one of them is reached. A counted byte costs several, with its copies and the garbage that V8 has yet to collect.
  *
+ * Such a hub peaks at 600 MB if a thousand MQTT or 9P clients stall in replays of 1 MB events. On NATS, each client
+ * that stalls in a read of the latest events can hold a few megabytes.
+ *
  * @module
  */
 import { loadBuiltinModule } from "./node.ts";

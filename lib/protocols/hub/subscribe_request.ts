@@ -39,7 +39,7 @@ export interface SubscribeRequest {
 }
 
 /**
- * Reads the payload of a `__subscribe`, as docs/reference/subscription-protocol.md describes it.
+ * Reads the payload of a `__subscribe`, as docs/protocols/websocket.md describes it.
  *
  * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} If a field is missing or wrong.

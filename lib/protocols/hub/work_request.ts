@@ -1,5 +1,5 @@
 /**
- * Parses the payloads of `__work`, `__leave`, and the actions on a job. `docs/reference/worker-protocol.md` lists them.
+ * Parses the payloads of `__work`, `__leave`, and the actions on a job. `docs/protocols/websocket.md` lists them.
  *
  * @module
  */

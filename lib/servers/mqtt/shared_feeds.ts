@@ -2,6 +2,8 @@
  * The feeds of shared subscriptions. Each lasts as long as a session in memory has its subscription. While a stored
  * session has it, the bus keeps its position.
  *
+ * The first client to connect gets the messages that have waited for a session.
+ *
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";

@@ -36,7 +36,10 @@ export class StoreKeeper implements SessionKeeper {
   readonly #store: SessionServer;
   readonly #host: ClientHost;
   readonly #leases = new WeakMap<MqttSession, SessionLease>();
-  /** The logins of the wills that wait, by the names of their sessions. The bus stores no token. */
+  /**
+   * The logins of the wills that wait, by the names of their sessions. The bus stores no token, so after a restart the
+   * permissions of the CONNECT apply.
+   */
   readonly #logins = new Map<string, { readonly logIn: Will["logIn"]; readonly dueAt: number }>();
   #ticking: Promise<void> | undefined;
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { MISSING_FEATURES, type MissingFeature } from "../../../lib/backends/nats/missing_features.ts";
 
-Deno.test("the reference of NATS shows the table of missing features", () => {
-  const page = Deno.readTextFileSync(new URL("../../../docs/reference/nats.md", import.meta.url));
+Deno.test("the page of NATS shows the table of missing features", () => {
+  const page = Deno.readTextFileSync(new URL("../../../docs/stores/nats.md", import.meta.url));
   const [section] = page.split("## What NATS lacks")[1].split("\n## ");
   const [, , ...rows] = section.split("\n").filter((line) => line.startsWith("|"));
   assert.deepEqual(

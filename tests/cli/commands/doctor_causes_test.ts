@@ -14,7 +14,7 @@ Deno.test("doctor reports a sync tool's conflict copy of a database, with the pa
   const { path } = directory;
   await succeed("pub", "--key", "1", "-d", "x", path, "a");
   assert.equal(await reportSyncTool(path), "");
-  const entries = Deno.readTextFileSync("docs/reference/files.md").match(/(?<=^\/bus\/)\w+$/gm) ?? [];
+  const entries = Deno.readTextFileSync("docs/stores/directory.md").match(/(?<=^\/bus\/)\w+$/gm) ?? [];
   const patterns = entries.map((entry) => `${path.split("/").at(-1)}/${entry}`);
   for (
     const copy of [

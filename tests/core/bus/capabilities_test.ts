@@ -12,23 +12,25 @@ Deno.test("the table in the docs shows the capabilities of each backend", async 
   const backends: Record<string, () => RawBus> = {
     "directory": () => new DirectoryBus(directory.path),
     "SQLite": () => new SqliteBus(`${directory.path}/bus.db`),
-    "mem:": () => new MemoryBus(),
     "NATS": () => new NatsBus("nats://localhost/app"),
     "Redis stream": () => new RedisBus("redis://localhost/app"),
-    "Redis channels": () => new RedisBus("redis://localhost/0"),
+    "mem:": () => new MemoryBus(),
     "hub": () => new HubBus("ws://localhost"),
     "9P": () => new NinepBus("tcp:localhost:564"),
   };
-  const page = await Deno.readTextFile(new URL("../../../docs/reference/buses.md", import.meta.url));
+  const page = await Deno.readTextFile(new URL("../../../docs/concepts.md", import.meta.url));
   const [table] = page.slice(page.indexOf("| capability ")).replaceAll("`", "").split("\n\n");
   const [head, , ...rows] = table.split("\n").map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
-  assert.deepEqual(head.slice(1), Object.keys(backends));
-  assert.deepEqual(rows.map(([name]) => name), Object.keys(NO_CAPABILITIES));
+  assert.deepEqual(rows.map(([name]) => name).sort(), Object.keys(NO_CAPABILITIES).sort());
+  assert.deepEqual(head.slice(2).flatMap((cell) => cell.split(", ")), Object.keys(backends));
   for (const [backend, open] of Object.entries(backends)) {
     await using bus = open();
-    const documented = rows.filter((row) => row[head.indexOf(backend)] === "yes").map(([name]) => name);
-    assert.deepEqual(documented, listCapabilities(bus.capabilities), backend);
+    const column = head.findIndex((cell) => cell.split(", ").includes(backend));
+    const documented = rows.filter((row) => row[column] === "yes").map(([name]) => name);
+    assert.deepEqual(documented.sort(), listCapabilities(bus.capabilities).toSorted(), backend);
   }
+  await using channels = new RedisBus("redis://localhost/0");
+  assert.deepEqual(listCapabilities(channels.capabilities), ["select"]);
 });
 
 Deno.test("a hub without deduplication takes a webhook, but refuses an Idempotency-Key", async () => {

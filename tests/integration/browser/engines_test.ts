@@ -1,11 +1,10 @@
-/** The pages of the guides, a `Spoke` and the dashboard in each browser engine, across outages and the Back button. */
+/** The pages of two examples, a `Spoke` and the dashboard in each browser engine, across outages and the Back button. */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
 import { openBus } from "../../../mod.ts";
 import { MISSED_PAYLOAD, serveCutStream } from "../../servers/hub/cut_stream.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { within } from "../../support/deadline.ts";
-import { parseExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -28,22 +27,22 @@ interface Subject {
   readonly format: (letters: string) => string;
 }
 
-function readPage(guide: string): string {
-  return parseExamples(`docs/guides/${guide}.md`).find(({ language }) => language === "html")?.code ?? assert.fail();
+function readPage(example: string): string {
+  return Deno.readTextFileSync(`examples/${example}/index.html`);
 }
 
-const GUIDE_PAGES: readonly Subject[] = [
+const EXAMPLE_PAGES: readonly Subject[] = [
   {
-    name: "the page of the guide to browsers",
-    html: readPage("browser"),
+    name: "the page of examples/event-source",
+    html: readPage("event-source"),
     topic: "sensor.1",
     format: (letters) => `sensor.1: ${letters.at(-1)}`,
   },
-  { name: "the page of the guide to agents", html: readPage("agents"), topic: TOKEN_TOPIC, format: String },
+  { name: "the page of examples/agents", html: readPage("agents"), topic: TOKEN_TOPIC, format: String },
 ];
 
 const SUBJECTS: readonly Subject[] = [
-  ...GUIDE_PAGES,
+  ...EXAMPLE_PAGES,
   {
     name: "a page with a Spoke",
     html: `<pre id="answer"></pre>
@@ -248,7 +247,7 @@ for (const engine of ENGINES) {
         });
       }
     }
-    for (const page of GUIDE_PAGES) {
+    for (const page of EXAMPLE_PAGES) {
       await t.step(`${page.name} replaces only a silent connection`, () => testSilentConnection(tab, page));
     }
     await t.step("an EventSource misses no event when it is cut before the first", () => testFirstPosition(tab));

@@ -138,7 +138,7 @@ Deno.test("the dashboard works in a browser without the recent APIs", async () =
 });
 
 Deno.test("the docs name the oldest browsers", () => {
-  for (const path of ["docs/guides/browser.md", "tools/release/npm/client.md"]) {
+  for (const path of ["docs/browser.md", "tools/release/npm/client.md"]) {
     const text = Deno.readTextFileSync(new URL(path, ROOT));
     for (const browser of Object.entries(OLDEST_BROWSERS)) assert.match(text, new RegExp(browser.join("\\s"), "i"));
   }

@@ -7,8 +7,8 @@ import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "./browser.ts";
 
-Deno.test("the page in docs/reference/spoke.md shows the last event of each topic and follows them", async () => {
-  const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/spoke.md", import.meta.url));
+Deno.test("the page in docs/browser.md shows the last event of each topic and follows them", async () => {
+  const documentation = Deno.readTextFileSync(new URL("../../../docs/browser.md", import.meta.url));
   const [, page] = /```html\n(.*?)```/s.exec(documentation) ?? assert.fail("there is no page");
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -83,13 +83,13 @@ Deno.test("ollie-work@.service has no setting that blocks setuid programs", () =
   assert.deepEqual(Object.keys(readSettings("ollie-work@.service")).filter((name) => BLOCKS_SETUID.test(name)), []);
 });
 
-Deno.test("the home server's retention is in a variable that no example for systemctl edit replaces", () => {
-  const [setup] = parseExamples("docs/guides/home-server.md");
+Deno.test("the retention of deploy.md is in a variable that no example for systemctl edit replaces", () => {
+  const [setup, ...others] = parseExamples("docs/operations/deploy.md");
   const [, variable] = /^Environment="(\w+)=--retention /m.exec(setup.code) ?? assert.fail(setup.code);
   for (const unit of ["ollie-hub@.service", "ollie-serve9p@.service"]) {
     assert(readSettings(unit)["ExecStart"].split(" ").includes(`$${variable}`), `${unit} ignores ${variable}`);
   }
-  assert.deepEqual(parseExamples("docs/systemd/README.md").filter(({ code }) => code.includes(`${variable}=`)), []);
+  assert.deepEqual(others.filter(({ code }) => code.includes(`${variable}=`)), []);
 });
 
 Deno.test("the units serve the bus to its group, as files that the group may read", async () => {

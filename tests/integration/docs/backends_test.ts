@@ -1,13 +1,19 @@
-/** The examples of docs/guides/history.md, on every kind of bus that the page names. */
+/** The commands of docs/command-line.md that read stored events, on each kind of bus that stores them. */
 import assert from "node:assert/strict";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
-import { parseExamples } from "../../support/page.ts";
+import { readExamples } from "./examples.ts";
 
-const [{ code: EXAMPLES }] = parseExamples("docs/guides/history.md");
+const PAGE = "docs/command-line.md";
+const [READS] = readExamples(PAGE, "\n## Read stored events\n", "sh");
+const [COPY] = readExamples(PAGE, "\n## Copy events to another bus\n", "sh");
+const [RESUME] = readExamples(PAGE, "\n## Cursors\n", "sh");
+
+/** Each line of these is a command. The cursor comes last, since its commands also publish. */
+const EXAMPLES = `${READS}${COPY}${RESUME}`.trim().split("\n");
 
 /** Creates a new directory with a bus that has some events. */
 async function createBus(directory: string): Promise<string> {
@@ -24,35 +30,44 @@ async function publish(bus: string): Promise<void> {
 }
 
 /** Runs each example on a bus, in order. Returns what they print, without the times. */
-async function outputs(bus: string, directory: string): Promise<Record<string, string>> {
-  const printed: Record<string, string> = {};
-  for (const example of EXAMPLES.trim().split("\n")) {
-    const copy = `${directory}/copy`;
-    const command = example.replaceAll("/tmp/b", copy).replaceAll("~", directory).replaceAll("/tmp/a", bus);
-    // The last example copies the bus.
-    const { code, stdout, stderr } = await shell(
-      example.includes("/tmp/b") ? `${command} && ollie topics ${copy}` : command,
-    );
+async function outputs(bus: string, directory: string): Promise<string[]> {
+  const printed: string[] = [];
+  for (const example of EXAMPLES) {
+    const script = example.includes("~/copy") ? `${example} && ollie topics ~/copy` : example;
+    const command = script.replaceAll("~/bus", bus).replaceAll("~", directory);
+    const { code, stdout, stderr } = await shell(command);
     assert.deepEqual([code, stderr], [0, ""], command);
-    printed[example] = stdout.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME");
+    printed.push(stdout.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME"));
   }
   return printed;
 }
 
-let printed: Promise<Record<string, string>> | undefined;
+let printed: Promise<string[]> | undefined;
 
 /** Returns what the examples print on a directory. */
-function expected(): Promise<Record<string, string>> {
+function expected(): Promise<string[]> {
   return printed ??= (async () => {
     using directory = temporaryDirectory();
     return await outputs(await createBus(directory.path), directory.path);
   })();
 }
 
-Deno.test("each example prints events or topics", async () => {
-  const outputs = Object.values(await expected());
-  assert.equal(outputs.length, 6);
-  assert(outputs.every((output) => output !== ""));
+Deno.test("the examples print what the page says on a directory", async () => {
+  const light = 'light.a {"on":true}\n';
+  const all = `color red\ncolor blue\n${light}`;
+  const topics = "color\t2\tTIME\t7\nlight.a\t1\tTIME\t11\n";
+  assert.deepEqual(await expected(), [
+    "color red\ncolor blue\n",
+    `color blue\n${light}`,
+    all,
+    all,
+    topics,
+    topics,
+    "",
+    "order.placed:7 book\n",
+    "",
+    "order.placed:8 lamp\n",
+  ]);
 });
 
 Deno.test("the examples print the same on a 9P server", async () => {

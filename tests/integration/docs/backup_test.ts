@@ -1,9 +1,11 @@
-/** Buses that the system cleans away, and the script of docs/guides/backup.md on a bus that is in use. */
+/** Buses that the system cleans away, and the script docs/operations/backup-bus on a bus that is in use. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { parseExamples } from "../../support/page.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+
+const SCRIPT = fileURLToPath(new URL("../../../docs/operations/backup-bus", import.meta.url));
 
 Deno.test("doctor warns of a bus in a directory that the system cleans, also behind a link", async () => {
   for (const [parent, isCleaned] of [["/tmp", true], ["/var/tmp", true], ["/var/lib", false]] as const) {
@@ -21,17 +23,25 @@ Deno.test("doctor warns of a bus in a directory that the system cleans, also beh
 Deno.test("the script removes nothing when one of its arguments is wrong", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;
-  await shell(`${parseExamples("docs/guides/backup.md")[0].code}mkdir unmounted; ollie pub -d red ./copy color`, {
-    cwd,
-  });
-  for (const args of ["unmounted copy", "copy ."]) assert.equal((await shell(`./backup-bus ${args}`, { cwd })).code, 1);
+  await shell("mkdir unmounted; ollie pub -d red ./copy color", { cwd });
+  for (const args of ["unmounted copy", "copy .", "copy", "copy ''"]) {
+    assert.equal((await shell(`"$SCRIPT" ${args}`, { cwd, env: { SCRIPT } })).code, 1, args);
+  }
   assert.equal(await succeed("events", "-f", "text", `${cwd}/copy`), "color red\n");
+});
+
+Deno.test("the script names a missing program before it writes anything", async () => {
+  using directory = temporaryDirectory();
+  const cwd = directory.path;
+  await shell('ollie pub -d red ./bus color; mkdir bin; ln -s "$(command -v rsync)" bin/', { cwd });
+  const { code, stderr } = await shell('PATH=$PWD/bin "$SCRIPT" bus copy', { cwd, env: { SCRIPT } });
+  assert.deepEqual([code, stderr], [1, "backup-bus: cannot back up bus: sqlite3 is missing; install it\n"]);
+  assert(!exists(`${cwd}/copy`));
 });
 
 Deno.test("a backup of a busy bus has whole events, and each of them is a job that is done or still to do", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;
-  await shell(parseExamples("docs/guides/backup.md")[0].code, { cwd });
   let published = 0;
   let saved = 0;
   {
@@ -50,7 +60,7 @@ Deno.test("a backup of a busy bus has whole events, and each of them is a job th
     // Later runs update the copy of the first one.
     for (let run = 0; run < 3 || saved === 0; run++) {
       saved = published;
-      const { code, stderr } = await shell("./backup-bus bus copy", { cwd });
+      const { code, stderr } = await shell('"$SCRIPT" bus copy', { cwd, env: { SCRIPT } });
       assert.equal(code, 0, stderr);
     }
     isBusy = false;

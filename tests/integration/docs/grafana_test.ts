@@ -19,7 +19,7 @@ const { panels }: { panels: readonly Panel[] } = JSON.parse(
   Deno.readTextFileSync(new URL("../../../docs/grafana.json", import.meta.url)),
 );
 
-const [ALERT_RULES] = readExamples("docs/reference/monitoring.md", "\n## Alerts\n", "yaml");
+const [ALERT_RULES] = readExamples("docs/operations/monitoring.md", "\n## Alerts\n", "yaml");
 
 /** A Prometheus that reads a hub five times a second. */
 class Prometheus implements AsyncDisposable {

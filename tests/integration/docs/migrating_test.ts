@@ -1,4 +1,4 @@
-/** The tables of docs/guides/migrating.md are true: each row does the same with the other library and with Ollie. */
+/** The tables of docs/migrating.md are true: each row does the same with the other library and with Ollie. */
 import assert from "node:assert/strict";
 import { writeNamedExamples } from "../../support/page.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -9,7 +9,7 @@ const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
 const project = directory.path;
 await installLibrary(project, { packages: MIGRATION_PACKAGES });
-for (const page of ["docs/guides/migrating.md", "docs/reference/access.md"]) writeNamedExamples(page, project);
+writeNamedExamples("docs/access.md", project);
 
 /** Runs a file of Node's test runner in the project. */
 async function runSuite(name: string, variables = ""): Promise<void> {

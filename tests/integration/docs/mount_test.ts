@@ -1,5 +1,5 @@
 /**
- * Runs the examples of the README and of docs/guides/mount.md that need a mount, on a Linux kernel. They must print
+ * Runs the examples of the README and of docs/9p.md that need a mount, on a Linux kernel. They must print
  * what the pages say.
  */
 import assert from "node:assert/strict";
@@ -8,12 +8,12 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { parseSections, runInGuest } from "../interop/guest.ts";
 import { parseExamples } from "../../support/page.ts";
 
-Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", async () => {
+Deno.test("the mounts of README.md and docs/9p.md show what the pages say", async () => {
   using directory = temporaryDirectory();
   await using servers = new AsyncDisposableStack();
   const expected: Record<string, string> = {};
   let script = "";
-  for (const [page, bus] of [["README.md", "a"], ["docs/guides/mount.md", "b"]]) {
+  for (const [page, bus] of [["README.md", "a"], ["docs/9p.md", "b"]]) {
     const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", `${directory.path}/${bus}`);
     servers.use(running);
     const port = address.replace("tcp:127.0.0.1:", "");

@@ -1,4 +1,4 @@
-/** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
+/** The table of `deno task permissions`: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -128,11 +128,12 @@ function* less(flags: PermissionCase["flags"]): Generator<PermissionCase["flags"
   }
 }
 
-Deno.test("docs/reference/permissions.md has the generated table", () => {
+Deno.test("each command in the table of docs/sandbox.md has its generated row", () => {
   // The formatter has aligned the columns of the table in the document.
-  const plain = (text: string) => text.replace(/-+/g, "-").replace(/ +/g, " ");
-  const document = Deno.readTextFileSync(`${ROOT}docs/reference/permissions.md`);
-  assert(plain(document).includes(plain(formatPermissionTable())), "deno task permissions prints the right table");
+  const rows = Deno.readTextFileSync(`${ROOT}docs/sandbox.md`).replace(/ +/g, " ").match(/^\| `ollie .*/gm);
+  const generated = formatPermissionTable().split("\n");
+  assert(rows !== null, "the page has no table of commands");
+  for (const row of rows) assert(generated.includes(row), `deno task permissions does not print ${row}`);
 });
 
 for (const use of PERMISSION_CASES) {

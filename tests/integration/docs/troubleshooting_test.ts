@@ -1,4 +1,4 @@
-/** Incident drills with the commands of docs/guides/troubleshooting.md. No remedy may lose work. */
+/** Incident drills with the commands of docs/operations/troubleshooting.md. No remedy may lose work. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
@@ -12,7 +12,7 @@ import { OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 
-const PAGE = Deno.readTextFileSync(new URL("docs/guides/troubleshooting.md", ROOT));
+const PAGE = Deno.readTextFileSync(new URL("docs/operations/troubleshooting.md", ROOT));
 
 /** Returns the command in the guide's text that begins with some words. */
 function findCommand(start: string): string {

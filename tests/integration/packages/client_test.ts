@@ -37,7 +37,7 @@ Deno.test("the package has no path of the machine that built it", () => {
   assert(!gunzipSync(tarball).includes(fileURLToPath(ROOT)));
 });
 
-Deno.test("the program of the guide builds in Vite's template, and runs in an old browser", async () => {
+Deno.test("the program of docs/browser.md builds in Vite's template, and runs in an old browser", async () => {
   using directory = temporaryDirectory();
   const project = await createViteProject(directory.path, "vanilla-ts", tarball);
   const types: Record<string, string> = { ".html": "text/html", ".js": "text/javascript" };
@@ -50,7 +50,7 @@ Deno.test("the program of the guide builds in Vite's template, and runs in an ol
   const origin = `http://localhost:${site.addr.port}`;
   await using hub = await startHub(`${directory.path}/bus`, { args: ["--allow-origin", origin] });
 
-  const { code } = parseExamples("docs/guides/browser.md").find(({ language }) => language === "ts") ?? assert.fail();
+  const { code } = parseExamples("docs/browser.md").find(({ language }) => language === "ts") ?? assert.fail();
   Deno.writeTextFileSync(`${project}/src/main.ts`, code.replace("8080", `${hub.port}`));
   Deno.writeTextFileSync(`${project}/src/service.ts`, SERVICE);
   await succeed(project, "npm run build; npx tsc --skipLibCheck false");

@@ -1,15 +1,16 @@
-/** A user without Deno installs the module from a git URL, as docs/guides/programs.md says, and runs its examples. */
+/** A user without Deno installs the module from a git URL, as docs/install.md says, and runs examples/shop. */
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { LIBRARY } from "../../../tools/release/npm_module.ts";
 import { ROOT } from "../../../tools/release/program.ts";
-import { createProjectDirectory, parseExamples, writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, parseExamples } from "../../support/page.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RUNTIMES } from "../runtimes.ts";
 import { succeed } from "./npm_project.ts";
 
-const GUIDE = "docs/guides/programs.md";
+const GUIDE = "docs/install.md";
+const SHOP = "examples/shop";
 
 /** The types alone take 25 s of CPU time, so a busy machine may need more than the usual deadline. */
 const INSTALL_DEADLINE_MS = 600_000;
@@ -34,14 +35,19 @@ Deno.test("npm installs the module from a git URL on a machine without Deno", as
   for (const path of [project, bin]) Deno.mkdirSync(path);
   Deno.writeTextFileSync(`${bin}/deno`, "#!/bin/sh\necho deno: not found >&2\nexit 127\n", { mode: 0o755 });
   const commands = findExample("git+file:").code.replace("file:///path/to/ollie", pathToFileURL(checkout).href);
-  await succeed(project, `PATH='${bin}':$PATH\n${commands}`, INSTALL_DEADLINE_MS);
+  await succeed(
+    project,
+    `PATH='${bin}':$PATH\nnpm init --yes\nnpm pkg set type=module\n${commands}`,
+    INSTALL_DEADLINE_MS,
+  );
   Deno.removeSync(checkout, { recursive: true });
 
   for (const [name, runtime] of Object.entries(RUNTIMES)) {
     await t.step(`${name} publishes and reads events`, async () => {
       const home = createProjectDirectory(project);
-      writeNamedExamples(GUIDE, home);
-      assert.equal(await succeed(home, `'${runtime}' order.ts 2> errors`), findExample("// order.ts").prints);
+      cpSync(SHOP, home, { recursive: true });
+      const [{ prints }] = parseExamples(`${SHOP}/README.md`);
+      assert.equal(await succeed(home, `'${runtime}' main.ts 2> errors`), prints);
     });
   }
 

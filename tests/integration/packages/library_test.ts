@@ -12,10 +12,9 @@ import { handshakeText, OPCODE, RawWebSocket } from "../../servers/hub/raw_webso
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { writeNamedExamples } from "../../support/page.ts";
 import { RUNTIMES } from "../runtimes.ts";
 import { certificate, getOverTls } from "../../support/certificate.ts";
-import { installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
+import { copyExample, installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
 const PACKAGES = [TYPESCRIPT, "@types/node@26.6.12", "express@5.1.0", "compression@1.8.1", "ws@8.23.0"];
 
@@ -40,19 +39,19 @@ export const keepOptional = (value: Received<{ at: Date; n?: number }>): { at: s
 new Spoke<Events>("/bus/", { token: undefined }) satisfies Bus & Spoke;
 `;
 
-Deno.test("the types of the package and the guide's service check without those of Deno", async () => {
-  writeNamedExamples("docs/guides/node.md", project);
-  Deno.writeTextFileSync(`${project}/typed.ts`, TYPED_PROGRAM);
+Deno.test("the types of the package and the example service check without those of Deno", async () => {
+  const home = `${project}/service`;
+  copyExample("node-service", home);
+  Deno.writeTextFileSync(`${home}/typed.ts`, TYPED_PROGRAM);
   const tsc = "npx tsc typed.ts server.ts --noEmit --allowImportingTsExtensions --strict --target es2023 --types node";
-  await succeed(project, `${tsc} --module nodenext --lib es2023 --lib es2023`);
-  await succeed(project, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
-  await succeed(project, `${tsc} --module nodenext --exactOptionalPropertyTypes --noUncheckedIndexedAccess`);
+  await succeed(home, `${tsc} --module nodenext --lib es2023 --lib es2023`);
+  await succeed(home, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
+  await succeed(home, `${tsc} --module nodenext --exactOptionalPropertyTypes --noUncheckedIndexedAccess`);
 });
 
-Deno.test("the guide to programs compiles with the settings of tsc --init", async () => {
-  const home = `${project}/programs`;
-  Deno.mkdirSync(home);
-  writeNamedExamples("docs/guides/programs.md", home);
+Deno.test("the example shop compiles with the settings of tsc --init", async () => {
+  const home = `${project}/shop`;
+  copyExample("shop", home);
   await succeed(home, "npx tsc --init; npx tsc --noEmit --allowImportingTsExtensions --types node");
 });
 

@@ -1,5 +1,5 @@
 /**
- * Uses the shop of docs/guides/node.md on the NATS bus at `OLLIE_BUS`, or with the argument `tls`, passes long events
+ * Uses the shop of examples/node-service on the NATS bus at `OLLIE_BUS`, or with the argument `tls`, passes long events
  * through the bus at the next argument. It prints what it gets, and must then exit by itself.
  */
 import { readFileSync } from "node:fs";

@@ -1,21 +1,23 @@
 /** `nats://` and `tls://` of the npm package in Node and Bun, with the NATS client and without it. */
 import assert from "node:assert/strict";
 import { certificate, UNKNOWN_ISSUER } from "../../support/certificate.ts";
-import { parseExamples, writeNamedExamples } from "../../support/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { RUNTIMES } from "../runtimes.ts";
-import { installLibrary, succeed } from "./npm_project.ts";
+import { installLibrary, readExampleFile, succeed } from "./npm_project.ts";
 
-const PAGE = "docs/guides/node.md";
+const PAGE = "docs/node.md";
 const INSTALL_COMMAND = parseExamples(PAGE).find(({ code }) => code.includes("@nats-io"))?.code.trim() ?? "";
 
 Deno.test("a program of the npm package uses NATS", async (t) => {
   using directory = temporaryDirectory();
   const project = directory.path;
   await installLibrary(project);
-  writeNamedExamples(PAGE, project);
+  for (const file of ["machines.ts", "shop.ts"]) {
+    Deno.writeTextFileSync(`${project}/${file}`, readExampleFile(`node-service/${file}`));
+  }
   Deno.copyFileSync(new URL("nats_service.js", import.meta.url), `${project}/service.js`);
   const [cert, key] = await certificate(project, "nats");
   await using plain = await NatsServer.start({ jetStream: true });
@@ -50,7 +52,7 @@ Deno.test("a program of the npm package uses NATS", async (t) => {
   });
 
   await succeed(project, INSTALL_COMMAND);
-  await stepInEach("runs the shop of the guide", async (run) => {
+  await stepInEach("runs the shop of the example", async (run) => {
     const output = await run("", `OLLIE_BUS=${plain.url(crypto.randomUUID())}`);
     assert.match(output, /^ollie: there is no bus at .*\ntrue\n1250\ntrue\nred\nred\ntrue\n$/);
   });

@@ -1,10 +1,17 @@
-/** Creates a new user's projects with npm and Vite's templates. Running this module fills npm's cache for them. */
+/**
+ * Creates a new user's projects with npm, from Vite's template or from examples/. Running this module fills npm's
+ * cache for them.
+ */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { LIBRARY, packModules } from "../../../tools/release/npm_module.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { node } from "../runtimes.ts";
+
+const EXAMPLES = fileURLToPath(new URL("../../../examples", import.meta.url));
 
 /** Exact versions, so that a test fails only after a change of Ollie. */
 const CREATE_VITE = "create-vite@9.4.1";
@@ -14,33 +21,14 @@ export const TYPESCRIPT = "typescript@7.0.2";
 /** The tools with which users test and bundle their programs. */
 export const USER_TOOLS = ["vitest@4.1.12", "jest@30.5.2", "esbuild@0.28.2"];
 
-const NODE_SERVER = "@hono/node-server@2.2.0";
-
-/** The further packages of each template, and of the guide that uses it. */
-const PACKAGES = {
-  "vanilla-ts": [],
-  "react-ts": [
-    NODE_SERVER,
-    "@types/node@26.6.12",
-    "@types/react@19.3.4",
-    "@types/react-dom@19.3.0",
-    "@vitejs/plugin-react@6.4.0",
-    "hono@5.0.6",
-    "oxlint@1.99.0",
-    "react@19.3.1",
-    "react-dom@19.3.1",
-  ],
-};
-
-/** The libraries with which the guides check JWTs and reach PostgreSQL. */
+/** The library with which examples/node-service checks JWTs. */
 export const JOSE = "jose@6.3.1";
-export const PG = "pg@8.23.1";
 
-/** The tools of the recipes in docs/guides/node.md. Next.js is large, so it has an install of its own. */
+/** The tools of the recipes in examples/node-service. Next.js is large, so it has an install of its own. */
 export const RECIPE_PACKAGES = ["@types/node@26.6.12", "fastify@5.12.10", JOSE, "pm2@7.0.4", "vitest@4.1.12"];
 export const NEXT_PACKAGES = [TYPESCRIPT, "@types/react@19.3.4", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
 
-/** The tools of a project on NestJS, and of the guide's recipe for Jest. */
+/** The tools of a project on NestJS, and of the recipe for Jest. */
 export const COMMONJS_PACKAGES = [
   "typescript@5.9.3",
   "@types/node@26.6.12",
@@ -50,18 +38,11 @@ export const COMMONJS_PACKAGES = [
   "@swc/jest@0.2.39",
 ];
 
-/** The libraries with which docs/guides/migrating.md compares Ollie. */
+/** The libraries with which docs/migrating.md compares Ollie. */
 export const MIGRATION_PACKAGES = ["bullmq@6.9.0", "ioredis@5.6.0", "socket.io@4.8.4", "socket.io-client@4.8.4"];
 
-/** The library of the resumable answers in docs/guides/agents.md, and the tools that check and serve them. */
-export const CHAT_PACKAGES = [
-  "@tanstack/ai@1.11.0",
-  "@tanstack/ai-client@1.4.0",
-  "@types/node@26.6.12",
-  "hono@5.0.6",
-  NODE_SERVER,
-  TYPESCRIPT,
-];
+/** The tools that check the types of an example. */
+export const TYPE_PACKAGES = [TYPESCRIPT, "@types/node@26.6.12"];
 
 /** A `PATH` that begins with a supported Node. */
 export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;
@@ -101,12 +82,12 @@ export async function succeed(cwd: string, script: string, deadlineMs?: number):
  */
 export async function createViteProject(
   parent: string,
-  template: keyof typeof PACKAGES,
+  template: "vanilla-ts",
   client?: Uint8Array,
 ): Promise<string> {
   const project = `${parent}/${template}`;
   await succeed(parent, `npx ${CREATE_VITE} ${template} --template ${template} --no-interactive`);
-  const packages = [VITE, TYPESCRIPT, ...PACKAGES[template]];
+  const packages = [VITE, TYPESCRIPT];
   if (client !== undefined) {
     Deno.writeFileSync(`${parent}/client.tgz`, client);
     packages.push("../client.tgz");
@@ -130,14 +111,63 @@ export async function installLibrary(
   await succeed(project, `npm install ./ollie.tgz ${packages.join(" ")}`);
 }
 
+/** Returns the text of a file, by its path in examples/. */
+export function readExampleFile(path: string): string {
+  return Deno.readTextFileSync(`${EXAMPLES}/${path}`);
+}
+
+/**
+ * Copies the files of a folder of examples/, without those that a run in the checkout has left there.
+ *
+ * @param numbers replacements for numbers in the files, such as ports
+ */
+export function copyExample(name: string, home: string, numbers: Readonly<Record<string, number>> = {}): void {
+  const cwd = `${EXAMPLES}/${name}`;
+  for (const path of globSync(["**/*.*", ".npmrc"], { cwd, exclude: ["node_modules", "package-lock.json"] })) {
+    const text = readExampleFile(`${name}/${path}`).replace(/\b\d[\d_]*/g, (number) => `${numbers[number] ?? number}`);
+    Deno.mkdirSync(dirname(`${home}/${path}`), { recursive: true });
+    Deno.writeTextFileSync(`${home}/${path}`, text);
+  }
+}
+
+/**
+ * Copies a folder of examples/, and runs `npm install` in it. The built package stands in for the checkout.
+ *
+ * @param root an empty directory
+ * @param options as for {@linkcode installLibrary}
+ * @returns the directory of the copy
+ */
+export async function installExample(
+  name: string,
+  root: string,
+  { packages = [], types = false }: Parameters<typeof installLibrary>[1] = {},
+): Promise<string> {
+  Deno.writeFileSync(`${root}/ollie.tgz`, await packModules(LIBRARY, { types }));
+  await succeed(root, "tar -xzf ollie.tgz --strip-components=1; rm ollie.tgz");
+  const home = `${root}/examples/${name}`;
+  copyExample(name, home);
+  await succeed(home, `npm install ${packages.join(" ")}`);
+  return home;
+}
+
+/** Returns the packages that the examples install from the registry. */
+function listExamplePackages(): string[][] {
+  return globSync("*/package.json", { cwd: EXAMPLES }).map((path) => {
+    const { dependencies, devDependencies } = JSON.parse(readExampleFile(path));
+    return Object.entries({ ...dependencies, ...devDependencies })
+      .filter(([, version]) => !`${version}`.startsWith("file:"))
+      .map(([name, version]) => `'${name}@${version}'`);
+  });
+}
+
 if (import.meta.main) {
   using recipes = temporaryDirectory();
-  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG], MIGRATION_PACKAGES, CHAT_PACKAGES]) {
+  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, MIGRATION_PACKAGES, ...listExamplePackages()]) {
     await succeed(recipes.path, `npm install --prefix . ${packages.join(" ")}`);
   }
   using commonJs = temporaryDirectory();
   await succeed(commonJs.path, `npm install --prefix . ${COMMONJS_PACKAGES.join(" ")}`);
   using directory = temporaryDirectory();
-  await createViteProject(directory.path, "react-ts");
+  await createViteProject(directory.path, "vanilla-ts");
   await succeed(directory.path, `npm install ${USER_TOOLS.join(" ")}`);
 }

@@ -1,6 +1,7 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
 import { fileURLToPath } from "node:url";
-import { GENERATED_FILES, UNLINKED_FILES } from "../../../tools/release/contents.ts";
+import { GENERATED_FILES } from "../../../tools/release/contents.ts";
+import { PACKAGED_DOCS } from "../../../tools/release/linux_packages.ts";
 import { generateNotices, NOTICES } from "../../../tools/release/notices.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
@@ -13,11 +14,13 @@ export const target = TARGETS.find(({ triple }) => triple === Deno.build.target)
 export const executable = fileURLToPath(new URL("dist/ollie", ROOT));
 
 /** Files of the project that the packages contain. */
-const COPIED = ["LICENSE", "README.md", ...UNLINKED_FILES];
+const COPIED = ["LICENSE", "README.md", ...PACKAGED_DOCS];
 
 /** Creates a directory with the files that the packages take from an archive. */
 export async function unpackTo(directory: string): Promise<void> {
-  for (const path of ["completions", "docs/systemd"]) Deno.mkdirSync(`${directory}/${path}`, { recursive: true });
+  for (const path of ["completions", "docs/operations", "docs/systemd"]) {
+    Deno.mkdirSync(`${directory}/${path}`, { recursive: true });
+  }
   for (const path of COPIED) Deno.copyFileSync(new URL(path, ROOT), `${directory}/${path}`);
   Deno.writeTextFileSync(`${directory}/${NOTICES}`, generateNotices(BUNDLE));
   Deno.copyFileSync(executable, `${directory}/ollie`);

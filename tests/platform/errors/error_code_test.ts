@@ -41,9 +41,9 @@ Deno.test("a replay of a bus without storage is unsupported through every interf
 });
 
 Deno.test("the reference lists the values of each code", () => {
-  const page = Deno.readTextFileSync(new URL("../../../docs/reference/errors.md", import.meta.url)).replace(/ +/g, " ");
+  const page = Deno.readTextFileSync(new URL("../../../docs/errors.md", import.meta.url)).replace(/ +/g, " ");
   for (const [code, { retryable, http, errno, mqtt, exit }] of Object.entries(ERROR_CODES)) {
-    const row = [`\`${code}\``, retryable ? "yes" : "no", http, errno, `0x${Reason[mqtt].toString(16)}`, exit];
-    assert.ok(page.includes(row.join(" | ")), code);
+    const values = [retryable ? "yes" : "no", http, errno, `0x${Reason[mqtt].toString(16)}`, exit];
+    assert.match(page, new RegExp(`^\\| \`${code}\` \\|[^|]+\\| ${values.join(" \\| ")} \\|$`, "m"));
   }
 });

@@ -21,9 +21,7 @@ const DYING = {
   },
 } as const;
 
-const BACKUP_SCRIPT = /^#!\/bin\/sh -e$.*?(?=^END$)/ms.exec(
-  Deno.readTextFileSync(new URL("../../../docs/guides/backup.md", import.meta.url)),
-)?.[0];
+const BACKUP_SCRIPT = Deno.readTextFileSync(new URL("../../../docs/operations/backup-bus", import.meta.url));
 
 /** A way to copy the bus `old` to `new`. */
 interface Copy {
@@ -60,7 +58,7 @@ for (const [name, { from, to = from, script, isLive, losesPositions }] of Object
   Deno.test(`sessions keep their messages, shares and wills after ${name}`, async () => {
     using directory = temporaryDirectory();
     const copy = async () => {
-      const { code, stderr } = await shell(script, { cwd: directory.path, env: { BACKUP_SCRIPT: `${BACKUP_SCRIPT}` } });
+      const { code, stderr } = await shell(script, { cwd: directory.path, env: { BACKUP_SCRIPT } });
       assert.equal(code, 0, stderr);
     };
     {

@@ -53,7 +53,7 @@ export class History {
   }
 }
 
-/** Posts one event after another until the signal aborts. Retries each with its key, as the guide advises. */
+/** Posts one event after another until the signal aborts. Retries each with its key, as the example does. */
 export async function postEvents(history: History, url: string, token: string, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     const payload = `${history.name}-${history.events.length}`;

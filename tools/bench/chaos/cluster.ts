@@ -1,13 +1,12 @@
-/** The cluster of docs/guides/cluster.md. Its files and commands come from that page, unchanged. */
+/** The cluster of examples/cluster. Its configurations and scripts come from that folder. */
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/platform/async/timers.ts";
-import { parseExamples } from "../../../tests/support/page.ts";
 import { until } from "../../../tests/support/deadline.ts";
 import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
 import { SupervisedProcess } from "../soak/supervised.ts";
 import { addMachine, createSwitch, PRIVATE_DIRECTORY } from "./network.ts";
 
-const GUIDE = "docs/guides/cluster.md";
+const EXAMPLE = new URL("../../../examples/cluster/", import.meta.url);
 
 /** IP address of the proxy. */
 export const PROXY = "10.0.0.20";
@@ -49,32 +48,31 @@ export class Cluster implements AsyncDisposable {
     this.#log = log;
   }
 
-  /** Follows the guide up to its first event. */
+  /** Starts the nodes, the hubs and the proxy, and publishes the first event. */
   async start(): Promise<void> {
     createSwitch("10.0.0.100");
     for (const n of [1, 2, 3]) {
-      const command = findExample("nats-server").replace("nats-server", "nats-server-current");
-      this.nodes.push(this.#startHost(`node${n}`, `10.0.0.${n}`, command, { "nats.conf": findExample("server_name") }));
+      const command = "nats-server-current -c nats.conf";
+      this.nodes.push(this.#startHost(`node${n}`, `10.0.0.${n}`, command, readExample("nats.conf")));
     }
     await this.waitForNodes();
-    this.token = await this.#runExample("ollie token");
+    this.token = await this.#run("ollie token add tokens app --all");
     const tokens = Deno.readTextFileSync(`${PRIVATE_DIRECTORY}/tokens`);
     for (const n of [1, 2, 3]) {
-      this.hubs.push(this.#startHost(`hub${n}`, `10.0.0.1${n}`, findExample("ollie hub"), { tokens }));
+      this.hubs.push(this.#startHost(`hub${n}`, `10.0.0.1${n}`, "./hub.sh", { ...readExample("hub.sh"), tokens }));
     }
     await this.waitForHubs();
-    this.#startHost("proxy", PROXY, findExample("haproxy"), { "haproxy.cfg": findExample("defaults") });
-    await this.#runExample("curl");
+    this.#startHost("proxy", PROXY, "haproxy -f haproxy.cfg", readExample("haproxy.cfg"));
+    await this.#run(readExample("publish.sh")["publish.sh"]);
   }
 
-  /** Starts the guide's worker, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
+  /** Starts a worker behind the proxy, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
   startWorkers(onJob: (payload: string) => void): void {
-    const files = { "ship.sh": HANDLER_SCRIPT };
-    const command = findExample("OLLIE_BUS=");
-    const commandOnNats = command.replace(/^OLLIE_BUS=\S+ (.*) -- /, `$1 ${BUS} -- `);
+    const files = { ...readExample("worker.sh"), "ship.sh": HANDLER_SCRIPT };
+    const command = (bus: string) => `OLLIE_BUS=${bus} ./worker.sh ./ship.sh`;
     this.workers.push(
-      this.#startHost("hub-worker", "10.0.0.31", command, files, onJob),
-      this.#startHost("nats-worker", "10.0.0.32", commandOnNats, files, onJob),
+      this.#startHost("hub-worker", "10.0.0.31", command(`ws://:${this.token}@${PROXY}`), files, onJob),
+      this.#startHost("nats-worker", "10.0.0.32", command(BUS), files, onJob),
     );
   }
 
@@ -118,9 +116,9 @@ export class Cluster implements AsyncDisposable {
     await Promise.all(this.processes.map((process) => process.terminate()));
   }
 
-  async #runExample(start: string): Promise<string> {
+  async #run(script: string): Promise<string> {
     const options = { cwd: PRIVATE_DIRECTORY, env: { TOKEN: this.token } };
-    const { code, stdout, stderr } = await shell(findExample(start), options);
+    const { code, stdout, stderr } = await shell(script, options);
     assert.equal(code, 0, stderr);
     return stdout.trim();
   }
@@ -135,11 +133,10 @@ export class Cluster implements AsyncDisposable {
     const home = `${PRIVATE_DIRECTORY}/${name}`;
     Deno.mkdirSync(home);
     for (const [file, text] of Object.entries(files)) Deno.writeTextFileSync(`${home}/${file}`, text, { mode: 0o700 });
-    const commandPrefix = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `TOKEN=${this.token}`];
+    const commandPrefix = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `ADDRESS=${address}`];
     const process = new SupervisedProcess({
       name,
-      command:
-        () => [...commandPrefix, "sh", "-c", `exec env ${command.replace(/(?<=^(?:\w+=\S+ )?)ollie/, OLLIE_IN_SHELL)}`],
+      command: () => [...commandPrefix, "sh", "-c", `exec env ${command}`],
       onLine,
       onErrorLine: (line) => {
         this.#log(`${name}: ${line}`);
@@ -166,7 +163,7 @@ async function fetchReport<Report>(node: Host, path: string): Promise<Report> {
   return await (await fetch(`http://${node.address}:8222/${path}`)).json();
 }
 
-function findExample(start: string): string {
-  const example = parseExamples(GUIDE).find(({ code }) => code.startsWith(start));
-  return example?.code ?? assert.fail(`${GUIDE} has no example that begins with ${start}`);
+/** Returns the text of a file of the example, under its name. A script gets the `ollie` of this checkout. */
+function readExample(name: string): Record<string, string> {
+  return { [name]: Deno.readTextFileSync(new URL(name, EXAMPLE)).replace("exec ollie", `exec ${OLLIE_IN_SHELL}`) };
 }

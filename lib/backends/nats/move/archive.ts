@@ -2,6 +2,8 @@
  * The archive of a move: the side stream with all that the events alone do not show of the old bus. It has documents of
  * compressed JSON, which never change. A document takes several messages if it is long.
  *
+ * The stream takes about 15 bytes for each event.
+ *
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";

@@ -303,7 +303,7 @@ const SETTINGS: SettingsTable = {
       codes: [10_113],
       applies: ({ limits }) => limits.max_bytes_required,
       reason: "the account has max_bytes_required",
-      remedy: "create the stream yourself, as docs/reference/nats.md shows; schedules need another account",
+      remedy: "create the stream yourself, as docs/stores/nats.md shows; schedules need another account",
     },
     {
       codes: [10_002, 10_047],

@@ -6,8 +6,23 @@ import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const documentation = Deno.readTextFileSync(new URL("../../../../docs/reference/nats.md", import.meta.url));
-const [forEvents = "", forWork = "", forLater = ""] = documentation.match(/^permissions \{[^]*?^\}/gm) ?? [];
+const documentation = Deno.readTextFileSync(new URL("../../../../docs/stores/nats.md", import.meta.url));
+const [forEvents = ""] = documentation.match(/^permissions \{[^]*?^\}/m) ?? [];
+
+/** Adds the subjects of some rows of the page's table to permissions. Each row is named by its first cell. */
+function addRows(permissions: string, ...uses: string[]): string {
+  const rows = documentation.split("\n## Rights\n")[1].split("\n").map((line) => line.split("|"));
+  const subjects = uses.flatMap((use) => {
+    const row = rows.find((cells) => cells[1]?.trim() === use) ?? assert.fail(`the page has no row "${use}"`);
+    return row[2].match(/(?<=`)[$_][^`]+/g) ?? [];
+  });
+  return permissions.replace("[", () => `[${subjects.map((subject) => `"${subject}", `).join("")}`);
+}
+
+const [, workerSubject] = /`allow_responses: true`[^]*?`(.*?)`/.exec(documentation) ?? [];
+const forWork = addRows(forEvents, "run workers")
+  .replace("subscribe: [", `allow_responses: true\n  subscribe: ["${workerSubject}", `);
+const forLater = addRows(forEvents, "schedule events");
 
 /** Runs a test with the bus of a user with some rights. The stream has one event. */
 async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServer) => Promise<void>): Promise<void> {
@@ -56,10 +71,8 @@ Deno.test("the documented permissions of a NATS user are enough for events", asy
 });
 
 Deno.test("the documented permissions of a NATS user are enough to prune", async () => {
-  const subjects = ["PURGE", "MSG.DELETE", "UPDATE"].map((request) => `$JS.API.STREAM.${request}.EVENTS`);
-  subjects.push("$JS.API.STREAM.*.EVENTS-retained");
-  for (const subject of subjects) assert(documentation.includes(`\`${subject}\``), subject);
-  await tryWith(forWork.replace("[", `[${subjects.map((subject) => `"${subject}", `).join("")}`), async (bus) => {
+  const uses = ["prune", "prune by topic, or on a shared stream", "retain events"];
+  await tryWith(addRows(forWork, ...uses), async (bus) => {
     await work(bus);
     await bus.publish("b", "");
     for (const filter of ["b", ">"]) assert.equal((await bus.prune({ filter, keep: 0 })).events, 1);

@@ -1,4 +1,4 @@
-/** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
+/** A replica replaces a killed primary server at the same address, as docs/stores/redis.md describes. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawBus } from "../../../../lib/backends/mod.ts";

@@ -113,7 +113,7 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
       "reader:pw@",
       "a",
       (bus) => bus.publish("n", "1"),
-      /does not permit this user to do it \(.*docs\/reference\/redis.md/,
+      /does not permit this user to do it \(.*docs\/stores\/redis.md/,
     ],
     [":secret@", "text", (bus) => bus.publish("n", "1"), /has a value that is not a stream at the key "text"; choose/],
     [

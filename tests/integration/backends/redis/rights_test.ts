@@ -1,10 +1,10 @@
-/** The rights that docs/reference/redis.md lists suffice for every method of a bus, and for nothing else. */
+/** The rights that docs/stores/redis.md lists suffice for every method of a bus, and for nothing else. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
-const DOCUMENT = Deno.readTextFileSync(new URL("../../../../docs/reference/redis.md", import.meta.url));
+const DOCUMENT = Deno.readTextFileSync(new URL("../../../../docs/stores/redis.md", import.meta.url));
 const [, RIGHTS = ""] = /^echo "(ACL SETUSER .*)"/m.exec(DOCUMENT) ?? [];
 
 Deno.test("a user with the documented rights can use one bus, and no other", async () => {

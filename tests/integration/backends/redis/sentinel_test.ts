@@ -104,7 +104,7 @@ Deno.test("a login is for the primary server, and for a Sentinel that has the us
     await bus.publish("n", "");
   };
   await publish("me:secret@");
-  const document = Deno.readTextFileSync(new URL("../../../../docs/reference/redis.md", import.meta.url));
+  const document = Deno.readTextFileSync(new URL("../../../../docs/stores/redis.md", import.meta.url));
   const [, rights = ""] = /^echo "ACL SETUSER ollie (.*)" \| redis-cli -p 26379$/m.exec(document) ?? [];
   assert.equal(await sentinel.run("ACL", "SETUSER", "me", ...rights.split(" ")), "OK");
   await sentinel.run("ACL", "SETUSER", "default", "off");

@@ -1,4 +1,4 @@
-/** The application that `login.mjs` of docs/reference/access.md imports. */
+/** The application that `login.mjs` of docs/access.md imports. */
 import { openBus } from "@ollie/ollie";
 
 export const bus = await openBus("sqlite:logins.db");

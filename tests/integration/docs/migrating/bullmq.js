@@ -8,7 +8,6 @@ import { openBus } from "@ollie/ollie";
 
 // Only the test's project has these modules.
 const { DelayedError, Queue, QueueEvents, UnrecoverableError, Worker } = await import("bullmq");
-const { dropDeadJobs, throttle } = await import("./queue.ts");
 
 const HOUR_MS = 3_600_000;
 const connection = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
@@ -49,6 +48,18 @@ async function drainBus({ bus }, handler = () => {}, options = {}) {
   await worker.drain();
   await worker.close();
   return values;
+}
+
+/** Publishes one event in each period, at its end, with the last value. */
+async function throttle(bus, name, value, periodMs) {
+  const due = new Date((Math.floor(Date.now() / periodMs) + 1) * periodMs);
+  await bus.publish(name, value, { due, key: due.toISOString() });
+}
+
+/** Drops the dead jobs of a group, except for the newest. */
+async function dropDeadJobs(bus, group, keep) {
+  const newestFirst = (await bus.jobs.jobs(group, ["dead"])).toReversed();
+  await bus.jobs.drop(group, newestFirst.slice(keep).map(({ id }) => id));
 }
 
 function fail() {

@@ -1,4 +1,4 @@
-/** nginx, Caddy or HAProxy as a process, which serves a hub with the configuration of the guides. */
+/** nginx, Caddy or HAProxy as a process, which serves a hub with the configuration of docs/hub.md or examples/cluster. */
 import { until } from "../../../support/deadline.ts";
 import { Running } from "../../../support/ollie.ts";
 import { freePort, isPortListening } from "../../../support/ports.ts";
@@ -75,6 +75,14 @@ const PROGRAMS = {
 /** The name of a web server's configuration. It begins with the program. */
 export type WebServerName = keyof typeof PROGRAMS;
 
+function readConfiguration(name: WebServerName): string {
+  if (name === "nginx" || name === "caddy") {
+    return parseExamples("docs/hub.md").find(({ language }) => language.startsWith(name))?.code ?? "";
+  }
+  const file = name === "haproxy" ? "haproxy.cfg" : "nginx.conf";
+  return Deno.readTextFileSync(new URL(`../../../../examples/cluster/${file}`, import.meta.url));
+}
+
 /** A running web server. It is killed at the end of the block. */
 export class WebServer implements AsyncDisposable {
   /** Its port on 127.0.0.1. */
@@ -100,8 +108,7 @@ export class WebServer implements AsyncDisposable {
     // The programs cannot choose a port themselves.
     const port = await freePort();
     const hubPort = await freePort();
-    const guide = name === "nginx" || name === "caddy" ? "docs/guides/proxy.md" : "docs/guides/cluster.md";
-    const example = parseExamples(guide).find(({ language }) => language.startsWith(name.split(" ")[0]))?.code ?? "";
+    const example = readConfiguration(name);
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => isPortListening(port));
     return new WebServer(port, hubPort, running);

@@ -1,4 +1,4 @@
-/** A real mosquitto, with the bridge of docs/reference/mqtt.md. */
+/** A real mosquitto, with the bridge of docs/mqtt.md. */
 import assert from "node:assert/strict";
 import { Tokens } from "../../../../lib/servers/mqtt/mod.ts";
 import { ROOT } from "../../../../tools/release/program.ts";
@@ -9,7 +9,7 @@ import { takeTexts } from "../../../support/reading.ts";
 import { startMosquitto } from "../../docs/mosquitto.ts";
 
 const [BRIDGE] = /^connection ollie\n[^`]*(?=\n```)/m.exec(
-  Deno.readTextFileSync(new URL("docs/reference/mqtt.md", ROOT)),
+  Deno.readTextFileSync(new URL("docs/mqtt.md", ROOT)),
 ) ?? assert.fail("the page has no bridge");
 
 /** Returns the topics of the retained messages of a broker. */

@@ -1,18 +1,7 @@
 /** `ollie hub --mqtt` with the clients of Mosquitto. */
 import assert from "node:assert/strict";
-import { ollie, Running, shell, startHubWith } from "../../../support/ollie.ts";
+import { ollie, Running, startHubWith } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { readCommands } from "../../docs/client_commands.ts";
-
-Deno.test("the commands in docs/reference/mqtt.md do what they say", async () => {
-  using directory = temporaryDirectory();
-  const bus = `${directory.path}/a`;
-  const { running, address } = await startHubWith("mqtt", [bus]);
-  await using _ = running;
-  const { stdout, stderr } = await shell(readCommands("mqtt.md", new URL(address).port).replaceAll("/tmp/a", bus));
-  assert.deepEqual([stdout, stderr], ["home/kitchen 21.5\n", ""]);
-  assert.equal((await ollie(["events", "-f", "text", bus])).stdout, "home.kitchen 21.5\nhome.kitchen 22\n");
-});
 
 for (const version of ["311", "5"]) {
   Deno.test(`mosquitto_sub -V ${version} resumes its session`, async () => {

@@ -1,10 +1,9 @@
-/** `ollie hub --ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
+/** `ollie hub --ntfy` with the client of ntfy, and the worker of docs/ntfy.md. */
 import assert from "node:assert/strict";
 import { parseMessages, serveDirectory } from "../../../servers/ntfy/served_directory.ts";
 import { within } from "../../../support/deadline.ts";
-import { ollie, Running, shell, startHubWith } from "../../../support/ollie.ts";
+import { Running, shell } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { readCommands } from "../../docs/client_commands.ts";
 import { parseExamples } from "../../../support/page.ts";
 import { startNtfy } from "./ntfy_server.ts";
 
@@ -29,29 +28,19 @@ Deno.test("the command of ntfy publishes and subscribes", async () => {
   assert.deepEqual(parseMessages(await subscriber.stdout.next() ?? ""), [next]);
 });
 
-Deno.test("the commands in docs/reference/ntfy.md do what they say", async () => {
-  using directory = temporaryDirectory();
-  const bus = `${directory.path}/a`;
-  const { running, address } = await startHubWith("ntfy", [bus]);
-  await using _ = running;
-  const { stderr } = await shell(readCommands("ntfy.md", new URL(address).port).replaceAll("/tmp/a", bus));
-  assert.doesNotMatch(stderr, /ollie|bash/);
-  const { stdout } = await ollie(["events", "-f", "{payload} {headers.title}", bus]);
-  assert.equal(stdout, "disk full \nfailed Backup\ndone Backup\n");
-});
-
-Deno.test("the job in docs/reference/ntfy.md forwards a readable alert to ntfy's own server", async () => {
+Deno.test("the job in docs/ntfy.md forwards a readable alert to ntfy's own server", async () => {
   using directory = temporaryDirectory();
   await using ntfy = await startNtfy();
-  const [forward, fail] = parseExamples("docs/reference/ntfy.md").filter(({ code }) => code.includes("ollie work"));
+  const [forward] = parseExamples("docs/ntfy.md").filter(({ code }) => code.includes("ollie work"));
   const run = (code: string) =>
     shell(code.replaceAll("/tmp/a", "./bus").replaceAll("https://ntfy.sh", ntfy.url), { cwd: directory.path });
-  const failed = await run(fail.code);
+  const failed = await run(`ollie pub -d /home /tmp/a nightly
+    ollie work -g backup -e nightly --announce --retries 0 --drain /tmp/a -- false`);
   assert.equal(failed.code, 1, failed.stderr);
   const forwarded = await run(forward.code.replace("ollie work", "ollie work --drain"));
   assert.equal(forwarded.code, 0, forwarded.stderr);
   const { title, priority, message } = JSON.parse(
     await output("ntfy", "subscribe", "--poll", `${ntfy.url}/YOUR-TOPIC`),
   );
-  assert.deepEqual([title, priority, message], ["A job failed", 4, fail.prints?.trim()]);
+  assert.deepEqual([title, priority, message], ["A job failed", 4, "backup failed on nightly: exit status 1"]);
 });

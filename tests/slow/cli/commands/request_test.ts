@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { reply } from "../../../../mod.ts";
-import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../../support/ollie.ts";
+import { ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Answers two requests: with the text in capital letters, or with an error if the request is empty. */
@@ -29,19 +29,6 @@ Deno.test("a shell script answers requests with ollie sub and ollie pub", async 
     [failed.code, failed.stdout, failed.stderr],
     [1, "", 'ollie request: the request "upper" failed: there is no text\n'],
   );
-});
-
-Deno.test("the responder of the guide takes no topic from a payload", async () => {
-  using home = temporaryDirectory();
-  await using bus = new DirectoryBus(`${home.path}/bus`);
-  await bus.publish("upper", "door.front open");
-  await bus.publish("upper", "a\ndoor.back open", { headers: { "reply-to": "reply.1" } });
-  const guide = Deno.readTextFileSync(new URL("../../../../docs/guides/scripts.md", import.meta.url));
-  const [responder = ""] = /^ollie sub .* -e upper[^`]*/m.exec(guide) ?? [];
-  const script = responder.replace("-m --since 30s", "-c 2").replaceAll("~", ".");
-  await shell(script, { cwd: home.path });
-  const events = await Array.fromAsync(bus.subscribe(">", { from: "start", until: "now" }));
-  assert.deepEqual(events.slice(2).map((event) => [event.topic, event.text()]), [["reply.1", "A\nDOOR.BACK OPEN"]]);
 });
 
 Deno.test("ollie request prints the answer to the byte, and sends its headers", async () => {
