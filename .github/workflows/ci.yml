@@ -20,7 +20,7 @@ jobs:
   linux:
     runs-on: ubuntu-24.04
     # Some tests mount disks and run containers.
-    container: { image: "node:20-bookworm", options: --privileged }
+    container: { image: "node:26-bookworm", options: --privileged }
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
@@ -28,7 +28,11 @@ jobs:
           persist-credentials: false
       # The checkout belongs to the runner's user, so git would refuse it to the container's root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The image has no Go, and an older Python and GCC.
       - uses: mamba-org/setup-micromamba@v2
+      - run: |
+          micromamba create -y -q -p /opt/toolchains -c conda-forge python=3.15 pip go-nocgo=1.27 gcc=16
+          echo /opt/toolchains/bin >>"$GITHUB_PATH"
       - if: ${{ !inputs.all }}
         run: .ci/run
       - if: inputs.all

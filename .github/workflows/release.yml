@@ -200,7 +200,7 @@ jobs:
       # Trusted publishing needs npm 11.5.1, which the runner's own Node lacks.
       - uses: actions/setup-node@v6
         with:
-          node-version: ^24.7
+          node-version: 26
       - run: tools/release/publish.sh
         env:
           GH_TOKEN: ${{ github.token }}

@@ -4,8 +4,7 @@
 import assert from "node:assert/strict";
 
 /** Exact versions, so that a test fails only after a change of Ollie. */
-const PACKAGES = ["ws@8.23.0", "eventsource@4.1.0", "node@22.23.3", "bun@1.4.5"];
-const NEWEST_NODE = "node@26.15.1";
+const PACKAGES = ["ws@8.23.4", "eventsource@5.1.9", "node@26.15.1", "bun@1.5.0"];
 
 function install(packages: readonly string[]): string {
   const args = ["--yes", ...packages.flatMap((name) => ["--package", name]), "--call", 'printf %s "$PATH"'];
@@ -21,7 +20,7 @@ export const node = `${modules}/.bin/node`;
 export const bun = `${modules}/.bin/bun`;
 
 /** The executables of the runtimes that the npm package supports, by name. */
-export const RUNTIMES = { "Node 22": node, "Node 26": `${install([NEWEST_NODE])}/.bin/node`, Bun: bun };
+export const RUNTIMES = { Node: node, Bun: bun };
 
 /** Installs version 3 of `eventsource` apart from the other packages, since npx ignores an alias. Returns its path. */
 export function installEventSource3(): string {

@@ -10,9 +10,9 @@ export const PEERS_DIRECTORY = fileURLToPath(new URL("peers", import.meta.url));
 
 /** The peers from npm, and the clients of Redis that they use. */
 export const NPM_PACKAGES = [
-  "bun@1.4.5",
-  "bullmq@6.9.0",
-  "ioredis@5.6.0",
+  "bun@1.5.0",
+  "bullmq@6.9.14",
+  "ioredis@6.2.0",
   "socket.io@4.8.4",
   "@socket.io/redis-streams-adapter@0.3.1",
   "@redis/client@6.4.0",
@@ -22,7 +22,7 @@ export const NPM_PACKAGES = [
 export const NATS_SERVER = "nats-server-current";
 
 /** The peers from PyPI. */
-export const HUEY = "huey==3.5.5";
+export const HUEY = "huey==3.6.3";
 export const HONKER = "honker==0.2.4";
 
 const CACHE_DIRECTORY = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;

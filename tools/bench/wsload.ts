@@ -33,7 +33,7 @@ export type Wsload = (port: number, options: LoadOptions) => Promise<LoadResult>
 export async function buildWsload(directory: string): Promise<Wsload> {
   requirePrograms("cc");
   const program = `${directory}/wsload`;
-  await execute(["cc", "-O2", "-o", program, SOURCE]);
+  await execute(["cc", "-std=c23", "-O2", "-o", program, SOURCE]);
   return async (port, options) => {
     const args = Object.entries(options).map(([name, value]) => `${name}=${value}`);
     const output = await execute(pinToCore(LOAD_CORE, [program, `${port}`, ...args]));

@@ -18,7 +18,7 @@ import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
 
 /** The program that builds the packages. Go compiles it at the first use. */
-const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3";
+const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1";
 
 /** Formats of packages, by their names in nfpm. */
 export const FORMATS = ["deb", "rpm"] as const;

@@ -24,8 +24,6 @@ import { ROOT } from "./program.ts";
 export interface ModulePackage {
   readonly name: string;
   readonly description: string;
-  /** The versions of Node that the package runs on. */
-  readonly node: string;
   /** The path of the package's README. */
   readonly readme: string;
   /** The paths of the package's modules, by the names under which it exports them. */
@@ -42,11 +40,13 @@ export interface BuiltPackage {
 
 const DENO_EXPORTS = ["./ninep", "./redis", "./iroh", "./mqtt", "./ntfy"];
 
-/** `@ollie/ollie`. In an older Node, `node:sqlite` cannot bind numbered parameters such as `?1`. */
+/** The versions of Node that the packages run on. */
+const NODE_VERSIONS = ">=26";
+
+/** `@ollie/ollie`. */
 export const LIBRARY: ModulePackage = {
   name: PACKAGE_METADATA.name,
   description: PACKAGE_METADATA.description,
-  node: "^22.20 || >=24.7",
   readme: "README.md",
   exports: Object.fromEntries(Object.entries(project.exports).filter(([name]) => !DENO_EXPORTS.includes(name))),
   denoExports: DENO_EXPORTS,
@@ -56,7 +56,6 @@ export const LIBRARY: ModulePackage = {
 export const CLIENT: ModulePackage = {
   name: `${PACKAGE_METADATA.name.split("/")[0]}/client`,
   description: "Typed client of an Ollie hub, for browsers, Node and Bun",
-  node: ">=22",
   readme: "tools/release/npm/client.md",
   exports: { ".": project.exports["./spoke"], "./pubsub": project.exports["./pubsub"] },
   denoExports: [],
@@ -121,7 +120,7 @@ export async function buildModules(
       license: PACKAGE_METADATA.license,
       repository,
       type: "module",
-      engines: { node: source.node },
+      engines: { node: NODE_VERSIONS },
       // TypeScript 5 ignores `exports` in a project with "module": "commonjs".
       types: typesBySubpath["."][0],
       typesVersions: { "*": typesBySubpath },
@@ -158,13 +157,6 @@ async function bundleModules(source: ModulePackage) {
         contents: 'import "./tools/release/npm/nats.js";',
         resolveDir: root,
       }));
-      // With `inject`, each export would load the polyfills, also in a page.
-      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
-        const text = Deno.readTextFileSync(path);
-        if (!/new (Async)?DisposableStack/.test(text)) return undefined;
-        const polyfills = JSON.stringify(`${root}tools/release/node_polyfills.js`);
-        return { loader: "ts", contents: `${text}import { AsyncDisposableStack, DisposableStack } from ${polyfills};` };
-      });
       onResolve({ filter: /^npm:/ }, ({ path }) => {
         const [, name, range, subpath] = NPM_SPECIFIER.exec(path) ?? [];
         const [alias, version] = name === "ws" ? [WS_ALIAS, path] : [name, range];
@@ -174,8 +166,8 @@ async function bundleModules(source: ModulePackage) {
     },
   };
   // An older Node would fail later, with an error that names only a missing global.
-  const runtimeCheck = `if (!Promise.withResolvers && !globalThis.WebSocket) {
-  throw new Error("cannot load ${source.name}: this runtime is too old; use Node 22 or later");
+  const runtimeCheck = `if (globalThis.process?.versions?.node && !globalThis.DisposableStack) {
+  throw new Error("cannot load ${source.name}: this runtime is too old; use Node 26 or later");
 }`;
   const { outputFiles } = await build({
     entryPoints: Object.values(source.exports),

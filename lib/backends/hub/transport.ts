@@ -121,7 +121,7 @@ export interface HubBusOptions {
 export function createUrlTransport(address: HubAddress): Transport {
   const { url, query = "", token } = address;
   if (typeof WebSocket === "undefined") {
-    throw new BusError("unsupported", `cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
+    throw new BusError("unsupported", `cannot connect to ${url}: this runtime has no WebSocket; use Node 26 or later`);
   }
   const open = (url: string, protocols: string[]) =>
     denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols);

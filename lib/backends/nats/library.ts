@@ -5,7 +5,7 @@
  *
  * @module
  */
-export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@3.4.0";
+export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@3.5.0";
 export type {
   ConnectionOptions,
   Msg,
@@ -13,8 +13,8 @@ export type {
   NatsConnection,
   ServerInfo,
   Subscription,
-} from "npm:@nats-io/nats-core@3.4.0";
-// For the transport, its connection, and the bytes of a message. WORKAROUND(@nats-io/nats-core 3.4.0): These are
+} from "npm:@nats-io/nats-core@3.5.0";
+// For the transport, its connection, and the bytes of a message. WORKAROUND(@nats-io/nats-core 3.5.0): These are
 // internal, so only releases that are known to have them are accepted.
 export {
   checkOptions,
@@ -22,8 +22,8 @@ export {
   MsgImpl,
   NatsConnectionImpl,
   ProtocolHandler,
-} from "npm:@nats-io/nats-core@3.4.0/internal";
-export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@3.4.0/internal";
+} from "npm:@nats-io/nats-core@3.5.0/internal";
+export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@3.5.0/internal";
 export {
   AckPolicy,
   DeliverPolicy,
@@ -31,7 +31,7 @@ export {
   jetstreamManager,
   RetentionPolicy,
   StorageType,
-} from "npm:@nats-io/jetstream@3.4.0";
+} from "npm:@nats-io/jetstream@3.5.0";
 export type {
   ApiError,
   ConsumerConfig,
@@ -42,7 +42,7 @@ export type {
   PurgeOpts,
   StreamConfig,
   StreamInfo,
-} from "npm:@nats-io/jetstream@3.4.0";
+} from "npm:@nats-io/jetstream@3.5.0";
 
 /** A message that was fetched from a stream. */
 export interface StoredMsg {

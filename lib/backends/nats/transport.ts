@@ -1,7 +1,7 @@
 /**
  * Connects the NATS client to a server over TCP, and TLS if the server or the address requires it.
  *
- * WORKAROUND(@nats-io/transport-node 3.4.0): The client's own transport for Node checks the certificate of a server
+ * WORKAROUND(@nats-io/transport-node 3.5.0): The client's own transport for Node checks the certificate of a server
  * with an IP address against the name `localhost`. So it refuses the right certificate, and accepts a wrong one. A
  * cluster announces its servers by such addresses.
  *
@@ -180,7 +180,7 @@ export class TcpTransport implements Transport {
  * @throws {Error} If no server can be reached.
  */
 export async function connect(options: ConnectionOptions, createTransport: () => Transport): Promise<NatsConnection> {
-  // WORKAROUND(@nats-io/nats-core 3.4.0): The constructor is private, since the client chooses the transport itself.
+  // WORKAROUND(@nats-io/nats-core 3.5.0): The constructor is private, since the client chooses the transport itself.
   // With `resolve: false`, the transport looks up host names. The process may have set a function for that, which is
   // not for this connection.
   const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [{ ...options, resolve: false }]);

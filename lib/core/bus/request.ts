@@ -100,7 +100,6 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     cancelTimeout();
     ended.abort();
     signal?.removeEventListener("abort", onAbort);
-    // Node 22 does not support `await using`.
     await replies?.return();
   }
   if (response === undefined) {

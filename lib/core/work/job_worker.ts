@@ -203,7 +203,7 @@ export class JobWorker {
   }
 
   #callHandler<Input, Result>(input: Input, handle: (input: Input) => Result | Promise<Result>): Promise<Result> {
-    // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
+    // The callback gets a copy of the context. So a handler's `enterWith` cannot change the captured one.
     return runHandlerInTurn(() => this.#runInContext(() => Promise.resolve(input).then(handle)));
   }
 

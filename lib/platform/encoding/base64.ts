@@ -1,11 +1,11 @@
 /**
- * Base64 for modules that also run in Node 22 and in browsers. The others call the methods of `Uint8Array`.
+ * Base64 for modules that also run in browsers. The others call the methods of `Uint8Array`.
  *
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
-/** The native base64 methods, which are ten times as fast as `btoa` and `atob`. Node 22 and its types lack them. */
+/** The native base64 methods, which are ten times as fast as `btoa` and `atob`. Older browsers lack them. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
 const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array<ArrayBuffer> } = Uint8Array as object;
 

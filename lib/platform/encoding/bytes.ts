@@ -63,7 +63,7 @@ export function decodePreview(payload: Uint8Array): string | undefined {
   return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
-/** Encodes bytes as hexadecimal digits. Node 22 lacks `toHex`. */
+/** Encodes bytes as hexadecimal digits. Older browsers lack `toHex`. */
 export function encodeHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -7,8 +7,6 @@
  *
  * A file survives a power cut once its content is synced, and then the directory with its name. See fsync(2).
  *
- * The main module loads this one and its imports. Node 22 runs that from source and lacks `using`, so they have none.
- *
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";

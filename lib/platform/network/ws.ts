@@ -5,7 +5,7 @@
  * @module
  */
 import type { Buffer } from "node:buffer";
-import type * as Ws from "npm:@types/ws@^8.18.0";
+import type * as Ws from "npm:@types/ws@^8.18.2";
 import { loadWs } from "./ws_loader.ts";
 
 export type { Ws };

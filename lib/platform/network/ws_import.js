@@ -10,7 +10,7 @@
 export async function importWs() {
   try {
     // Only Deno's tools resolve this name. esbuild skips it because of the `try`, and Vite 8 because of the comment.
-    return await import(/* @vite-ignore */ "npm:ws@^8.23.0");
+    return await import(/* @vite-ignore */ "npm:ws@^8.23.4");
   } catch (cause) {
     throw new Error(`cannot load the npm package ws: ${cause.message}`, { cause });
   }

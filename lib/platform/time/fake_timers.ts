@@ -30,13 +30,13 @@ export function captureGlobal<Value>(name: string): () => Value {
 /** Returns the original of a fake global or method of `process`, and any other value as it is. */
 export function unwrapFake<Value>(name: string, value: Value): Value {
   const { clock, name: functionName } = Object(value);
-  // WORKAROUND(Node 22.23): The mocks of `node:test` are private methods.
+  // WORKAROUND(Node 26.15): The mocks of `node:test` are private methods.
   // WORKAROUND(jest 30.5.2): Jest and Vitest use `@sinonjs/fake-timers`, whose private members have the originals.
   return functionName?.startsWith("bound #") ? Reflect.get(rebuildNodeTimers(), name) : clock?.[`_${name}`] ?? value;
 }
 
 /**
- * Rebuilds the timers of Node. WORKAROUND(Node 22.23): `node:test` keeps the originals to itself, but a socket still
+ * Rebuilds the timers of Node. WORKAROUND(Node 26.15): `node:test` keeps the originals to itself, but a socket still
  * gets a real timer.
  */
 function rebuildNodeTimers(): object {

@@ -1,6 +1,5 @@
 /**
- * Time zones: their names, and their offsets from UTC. This module does without `Temporal`, which Node 22 and some
- * browsers lack.
+ * Time zones: their names, and their offsets from UTC. This module does without `Temporal`, which some browsers lack.
  *
  * @module
  */

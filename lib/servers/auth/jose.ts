@@ -4,5 +4,5 @@
  *
  * @module
  */
-export { base64url, createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify } from "npm:jose@~6.3.1";
-export type { JSONWebKeySet, JWK, JWSHeaderParameters, JWTPayload } from "npm:jose@~6.3.1";
+export { base64url, createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify } from "npm:jose@~6.3.3";
+export type { JSONWebKeySet, JWK, JWSHeaderParameters, JWTPayload } from "npm:jose@~6.3.3";

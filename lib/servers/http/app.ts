@@ -42,12 +42,19 @@ export interface AppOptions {
  */
 const HOST_PATTERN = /^(\[[\da-f:.]+\]|[^\s@/?#\\:[\]]{1,253})(:\d{0,5})?$/i;
 
+/**
+ * Senders and proxies add slashes to a path, so these are no part of a route, a topic or a filter. A slash that is
+ * written as `%2F` stays. Without the lookbehind, a path of many slashes would take quadratic time.
+ */
+const LAST_SLASHES = /(?<!\/)\/+$/;
+
 /** Makes an app without routes. */
 export function createApp<Socket>(options: AppOptions): App<Socket> {
   const { originPolicy, onRefused, format = toTextResponse, log } = options;
   const prefix = normalizePrefix(options.prefix);
   // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
-  const getPath = (request: Request) => parseRequestUrl(request)?.pathname.slice(prefix.length) || "/";
+  const getPath = (request: Request) =>
+    parseRequestUrl(request)?.pathname.slice(prefix.length).replace(LAST_SLASHES, "") || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
   app.onError((error, { req }) => {
     const failure = toHttpError(error, log);
@@ -79,7 +86,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     } catch {
       throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
     }
-    // Hono passes only an `Error` to `onError`. A program's verifier or bus can throw any value.
+    // A program's verifier or bus can throw any value, of which Hono would make an error without a message.
     return next().catch((thrown) => Promise.reject(toError(thrown)));
   });
   return app;

@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { parse as findTimes } from "npm:chrono-node@^2.10.3/en";
+export { parse as findTimes } from "npm:chrono-node@^2.10.4/en";

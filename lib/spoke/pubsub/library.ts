@@ -6,4 +6,4 @@
  *
  * @module
  */
-export { filter, map, pipe, Repeater } from "npm:@graphql-yoga/subscription@^5.0.0";
+export { filter, map, pipe, Repeater } from "npm:@graphql-yoga/subscription@^6.0.0";

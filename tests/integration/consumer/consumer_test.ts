@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
-import { runEsbuild } from "../../../tools/release/browser_bundle.ts";
 import { UNSTABLE_FLAGS } from "../../../tools/release/program.ts";
 import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
 import { ollie, Running } from "../../support/ollie.ts";
@@ -154,9 +153,7 @@ Deno.test("a program in Node has recurring events", async () => {
   using directory = temporaryDirectory();
   await using server = new PackageServer();
   const { path } = directory;
-  await says(deno("bundle", server, "--output", "app.js", write(directory, "cron.js", server.url)), path, []);
-  // Node 22 lacks `using`.
-  await runEsbuild(`${path}/app.js`, "--target=node22", `--outfile=${path}/app.mjs`, "--log-level=error");
+  await says(deno("bundle", server, "--output", "app.mjs", write(directory, "cron.js", server.url)), path, []);
   await says([node, "app.mjs"], path, ["tick"]);
 });
 

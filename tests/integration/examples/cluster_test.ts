@@ -32,7 +32,7 @@ Deno.test("start.sh runs a cluster whose worker receives the first order", {
     },
   };
   const [, exportLine] = await cluster.stdout.take(3);
-  await using worker = new Running([...inExample, exportLine.replace("export ", ""), "./worker.sh", "xargs", "echo"]);
+  await using worker = new Running([...inExample, exportLine!.replace("export ", ""), "./worker.sh", "xargs", "echo"]);
   assert.equal(await worker.stdout.next(), "book");
 });
 

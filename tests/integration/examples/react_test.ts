@@ -10,7 +10,7 @@ import { startBrowser, Tabs } from "../browser/browser.ts";
 import { copyExample, installExample, PATH_WITH_NODE, succeed } from "../packages/npm_project.ts";
 import { startExample } from "./served_page.ts";
 
-const OXLINT = "oxlint@1.99.0";
+const OXLINT = "oxlint@1.101.0";
 
 const TOKEN_SECONDS = 5;
 const PAGE_SIZE = 30;

@@ -10,7 +10,7 @@ Deno.test("a worker in C prints each job and acknowledges it", async () => {
   using directory = temporaryDirectory();
   const program = `${directory.path}/worker`;
   const source = fileURLToPath(new URL("c/worker.c", import.meta.url));
-  const args = ["-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", "-o", program, source];
+  const args = ["-std=c23", "-pedantic", "-Wall", "-Wextra", "-Werror", "-o", program, source];
   const build = new Deno.Command("gcc", { args, stderr: "piped" });
   const { success, stderr } = await within(build.output(), "the end of gcc");
   assert(success, new TextDecoder().decode(stderr));

@@ -12,7 +12,7 @@ import { removeRecentApis } from "../browser/recent_apis.ts";
 import { parseExamples } from "../../support/page.ts";
 import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
-const OLD_NODE = "node@20.20.2";
+const OLD_NODE = "node@22.23.3";
 
 const tarball = await packModules(CLIENT);
 
@@ -81,12 +81,12 @@ Deno.test("a service in Node uses the package", async (t) => {
   await t.step("an old Node gets a sentence", async () => {
     const { success, output } = await run(project, `npx ${OLD_NODE} service.js`);
     assert(!success);
-    assert.match(output, /^Error: cannot load @ollie\/client: this runtime is too old; use Node 22 or later/m);
+    assert.match(output, /^Error: cannot load @ollie\/client: this runtime is too old; use Node 26 or later/m);
   });
 
   await t.step("a Node without WebSocket gets a sentence", async () => {
     const { success, output } = await run(project, "node --no-experimental-websocket service.js");
     assert(!success);
-    assert.match(output, /cannot connect to ws:\S+: this runtime has no WebSocket; use Node 22 or later$/m);
+    assert.match(output, /cannot connect to ws:\S+: this runtime has no WebSocket; use Node 26 or later$/m);
   });
 });

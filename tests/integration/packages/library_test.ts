@@ -16,7 +16,7 @@ import { RUNTIMES } from "../runtimes.ts";
 import { certificate, getOverTls } from "../../support/certificate.ts";
 import { copyExample, installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
-const PACKAGES = [TYPESCRIPT, "@types/node@26.6.12", "express@5.1.0", "compression@1.8.1", "ws@8.23.0"];
+const PACKAGES = [TYPESCRIPT, "@types/node@26.6.13", "express@5.3.0", "compression@1.8.2", "ws@8.23.4"];
 
 const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
@@ -74,7 +74,6 @@ await worker.drain();
 await bus.close();
 `;
 
-// Node 22 tracks the contexts of promises only from that call on.
 Deno.test("no job inherits the tenant of a process's first call of enterWith", async () => {
   Deno.writeTextFileSync(`${project}/tenant.mjs`, TENANT_PROGRAM);
   for (const [name, executable] of Object.entries(RUNTIMES)) {

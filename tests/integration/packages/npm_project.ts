@@ -14,24 +14,24 @@ import { node } from "../runtimes.ts";
 const EXAMPLES = fileURLToPath(new URL("../../../examples", import.meta.url));
 
 /** Exact versions, so that a test fails only after a change of Ollie. */
-const CREATE_VITE = "create-vite@9.4.1";
-const VITE = "vite@8.4.3";
-export const TYPESCRIPT = "typescript@7.0.2";
+const CREATE_VITE = "create-vite@9.4.2";
+const VITE = "vite@8.4.6";
+export const TYPESCRIPT = "typescript@7.1.2";
 
 /** The tools with which users test and bundle their programs. */
-export const USER_TOOLS = ["vitest@4.1.12", "jest@30.5.2", "esbuild@0.28.2"];
+export const USER_TOOLS = ["vitest@5.1.2", "jest@30.5.2", "esbuild@0.28.2"];
 
 /** The library with which examples/node-service checks JWTs. */
-export const JOSE = "jose@6.3.1";
+export const JOSE = "jose@6.3.3";
 
 /** The tools of the recipes in examples/node-service. Next.js is large, so it has an install of its own. */
-export const RECIPE_PACKAGES = ["@types/node@26.6.12", "fastify@5.12.10", JOSE, "pm2@7.0.4", "vitest@4.1.12"];
-export const NEXT_PACKAGES = [TYPESCRIPT, "@types/react@19.3.4", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
+export const RECIPE_PACKAGES = ["@types/node@26.6.13", "fastify@5.12.10", JOSE, "pm2@7.1.5", "vitest@5.1.2"];
+export const NEXT_PACKAGES = [TYPESCRIPT, "@types/react@19.3.5", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
 
 /** The tools of a project on NestJS, and of the recipe for Jest. */
 export const COMMONJS_PACKAGES = [
   "typescript@5.9.3",
-  "@types/node@26.6.12",
+  "@types/node@26.6.13",
   "jest@30.5.2",
   "ts-jest@29.4.16",
   "@swc/core@1.16.32",
@@ -39,10 +39,10 @@ export const COMMONJS_PACKAGES = [
 ];
 
 /** The libraries with which docs/migrating.md compares Ollie. */
-export const MIGRATION_PACKAGES = ["bullmq@6.9.0", "ioredis@5.6.0", "socket.io@4.8.4", "socket.io-client@4.8.4"];
+export const MIGRATION_PACKAGES = ["bullmq@6.9.14", "ioredis@6.2.0", "socket.io@4.8.4", "socket.io-client@4.8.4"];
 
 /** The tools that check the types of an example. */
-export const TYPE_PACKAGES = [TYPESCRIPT, "@types/node@26.6.12"];
+export const TYPE_PACKAGES = [TYPESCRIPT, "@types/node@26.6.13"];
 
 /** A `PATH` that begins with a supported Node. */
 export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;

@@ -12,7 +12,7 @@ import { installLibrary } from "./npm_project.ts";
 const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
 const project = directory.path;
-await installLibrary(project, { packages: ["fast-check@5.0.1", "better-sqlite3@13.2.0"] });
+await installLibrary(project, { packages: ["fast-check@5.0.1", "better-sqlite3@13.3.0"] });
 Deno.copyFileSync(new URL("sqlite_process.js", import.meta.url), `${project}/process.js`);
 Deno.copyFileSync(new URL("conformance_suite.js", import.meta.url), `${project}/conformance.test.js`);
 
@@ -151,9 +151,9 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
   });
 }
 
-Deno.test("Node 22: a program that reads its bus with better-sqlite3 loses no acknowledged event", async () => {
+Deno.test("Node: a program that reads its bus with better-sqlite3 loses no acknowledged event", async () => {
   const address = createAddress();
-  await using running = start("Node 22", "query", address);
+  await using running = start("Node", "query", address);
   const lines = await running.stdout.rest();
   assert.match(lines.pop() ?? "", /its write-ahead log was removed.*better-sqlite3/);
   assert.deepEqual(await readPayloads(address), lines);

@@ -35,7 +35,7 @@ const TEST_TOOLS = {
       const [advance, setTime] = [jest.advanceTimersByTimeAsync, jest.setSystemTime];`,
   },
   "node:test": {
-    commands: [RUNTIMES["Node 22"], RUNTIMES["Node 26"]].map((node) => `timeout 90 '${node}'`),
+    commands: [`timeout 90 '${RUNTIMES.Node}'`],
     code: `import { afterEach, beforeEach, mock, test } from "node:test";
       const [install, restore] = [() => mock.timers.enable({ now: Date.now() }), () => mock.timers.reset()];
       const [advance, setTime] = [(ms) => mock.timers.tick(ms), (time) => mock.timers.setTime(time)];`,

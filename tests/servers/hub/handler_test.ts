@@ -1,7 +1,8 @@
 /** createHubHandler, with which a program mounts a hub in a server of its own. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { Hono } from "../../../lib/servers/http/hono.ts";
+import { Hono } from "hono";
+import { mount } from "hono/mount";
 import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { Running } from "../../support/ollie.ts";
@@ -71,7 +72,7 @@ Deno.test("a hub in a Hono app checks tokens and origins, also of WebSockets", a
 Deno.test("a hub reports that it cannot open a WebSocket for the copy of a request", async () => {
   await using bus = new MemoryBus();
   await using hub = await createHubHandler(bus, { anonymous: true });
-  await using server = listen(new Hono().mount("/bus", hub).fetch);
+  await using server = listen(new Hono().all("/bus/*", mount(hub)).fetch);
   await assert.rejects(RawWebSocket.connect(server.port, { path: "/bus/" }), /500 .*replaceRequest: false/);
 });
 

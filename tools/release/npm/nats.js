@@ -8,7 +8,7 @@ import { driver } from "../../../lib/backends/nats/backend.ts";
 import { quoteAddress } from "../../../lib/core/bus/address.ts";
 import { BusError } from "../../../lib/platform/errors/bus_error.ts";
 
-const REMEDY = "run npm install @nats-io/nats-core@3.4.0 @nats-io/jetstream@3.4.0";
+const REMEDY = "run npm install @nats-io/nats-core@3.5.0 @nats-io/jetstream@3.5.0";
 
 driver.open = async (address, options) => {
   const createError = (reason, cause) =>

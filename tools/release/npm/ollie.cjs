@@ -29,7 +29,7 @@ function find() {
   }
 }
 
-/** Runs the executable as a child process, on Windows and before Node 22.15, where Node cannot replace its process. */
+/** Runs the executable as a child process. On Windows, Node cannot replace its process. */
 function runChild(executable, args) {
   const { spawn } = require("node:child_process");
   const child = spawn(executable, args, { stdio: "inherit" });

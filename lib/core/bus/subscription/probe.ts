@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import type { RawBus, RawSubscribeOptions, RawSubscription } from "../bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import { REJECT_ON_LOSS } from "./subscription.ts";
 
@@ -29,16 +29,12 @@ export async function trySubscribe(
   filters: string | readonly string[],
   options: RawSubscribeOptions = {},
 ): Promise<SubscriptionProbe> {
-  // Node 22, in which this may be loaded, does not read `await using`.
-  let subscription: RawSubscription | undefined;
   try {
-    subscription = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS });
+    await using subscription = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS });
     await (options.until === "now" ? subscription.next() : subscription.ready);
     return { position: subscription.position };
   } catch (error) {
     if (error instanceof BusError) return { refusal: error };
     throw error;
-  } finally {
-    await subscription?.return();
   }
 }

@@ -42,7 +42,7 @@ export class Router {
   ): void {
     this.#handlers.set(
       operation,
-      (context) => handle(context, () => parseInput(operation, context.req.raw, readPathParameters(context))),
+      (context) => handle(context, () => parseInput(operation, context.req.raw, context.req.param())),
     );
   }
 
@@ -63,19 +63,6 @@ export class Router {
     const operations = [...this.#handlers.keys()].map((all) => forms === "all" ? all : { ...all, ...all.plain });
     return new TextEncoder().encode(generateDocument(operations));
   }
-}
-
-/**
- * Returns the decoded parameters of a path. Slashes at its end are not part of a topic or a filter, since senders and
- * proxies add them. A slash that is written as `%2F` stays.
- */
-function readPathParameters({ req }: Context): Record<string, string> {
-  const parameters: Record<string, string> = req.param();
-  let slashes = 0;
-  while (req.path.at(-1 - slashes) === "/") slashes++;
-  if (slashes === 0) return parameters;
-  // Only a route whose one parameter takes the rest of the path matches such a path.
-  return Object.fromEntries(Object.entries(parameters).map(([name, value]) => [name, value.slice(0, -slashes)]));
 }
 
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */

@@ -249,6 +249,15 @@ Deno.test("requests for the same list share it", async () => {
   assert.deepEqual(lengths, [1, 1, 1, 1, 1, 1]);
 });
 
+Deno.test("a slash after the name of a group does not change that name", async () => {
+  await using bus = new MemoryBus();
+  await using _mail = await awaitReady(bus.work("mail", "a"));
+  await bus.publish("a", "x");
+  await using handler = await createHubHandler(bus, { anonymous: true });
+  const response = await handler(new Request("http://localhost/work/mail/"));
+  assert.deepEqual([response.status, (await response.json()).length], [200, 1]);
+});
+
 Deno.test("requests that differ in their group, job or states do not share a result", async () => {
   await using bus = new MemoryBus();
   await using g = await awaitReady(bus.work("g", "a"));

@@ -71,8 +71,11 @@ Deno.test("ollie backup refuses a wrong command line, and writes nothing", async
   using directory = temporaryDirectory();
   await succeed("pub", "-d", "red", database.address, "color");
   const refusals: readonly (readonly [args: string[], message: RegExp])[] = [
-    [[database.directory, "copy"], /it is not sqlite:FILE; for other stores, see docs\/guides\/backup\.md/],
-    [["nats://ann:secret@127.0.0.1:1/app", "copy"], /^(?!.*secret).*docs\/guides\/backup\.md/],
+    [
+      [database.directory, "copy"],
+      /it is not sqlite:FILE; for other stores, see docs\/operations\/backup-and-upgrade\.md/,
+    ],
+    [["nats://ann:secret@127.0.0.1:1/app", "copy"], /^(?!.*secret).*docs\/operations\/backup-and-upgrade\.md/],
     [["sqlite:missing.db", "copy"], /there is no such bus/],
     [[database.address], /name the bus and the file of its backup/],
     [[database.address, "sqlite:copy"], /name a file, such as backup\.db/],
