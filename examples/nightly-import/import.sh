@@ -9,12 +9,8 @@ database=$here/data/sales.db
 
 sqlite3 "$database" 'CREATE TABLE IF NOT EXISTS sales (id INTEGER PRIMARY KEY, customer TEXT, cents INTEGER)'
 
-# The key is the whole row: the bus ignores a row that it has seen, but takes a corrected one. With the id as the key, it
-# would ignore the correction, too. A key has 1000 characters at most, so use a hash for longer rows.
-# The first line has the names of the columns. No field may contain a comma.
-# A file, unlike a pipe, lets a failure of jq stop the script.
-jq -Rnc '[inputs | rtrimstr("\r")][1:][] | select(. != "") | {topic: "sale", key: ., payload: split(",")}' "$file" \
-  > "$here/data/rows.json"
+# A file, unlike a pipe, lets an unreadable CSV file stop the script.
+python3 "$here/rows.py" "$file" > "$here/data/rows.json"
 ollie pub --json --key-for 30d "$bus" < "$here/data/rows.json"
 
 # Status 65 means a bad row, which no retry can help. Any other failure, such as a locked database, is retried.

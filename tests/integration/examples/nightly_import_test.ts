@@ -11,7 +11,7 @@ const [DROP] = /ollie jobs drop [^`]+/.exec(README) ?? assert.fail("the README d
 
 /** Copies the example into a directory. Returns a function that runs a script there. */
 function copyExample(path: string) {
-  for (const name of ["import.sh", "load.sh", "sales.csv"]) {
+  for (const name of ["import.sh", "load.sh", "rows.py", "sales.csv"]) {
     Deno.copyFileSync(new URL(name, EXAMPLE), `${path}/${name}`);
   }
   installOllie(`${path}/bin`);
@@ -46,8 +46,17 @@ Deno.test("the nightly import loads 1200 rows with a few commands", async () => 
   assert(Deno.readTextFileSync(`${path}/commands`).length < 100);
 });
 
+Deno.test("the nightly import reads a file as a spreadsheet saves it", async () => {
+  using directory = temporaryDirectory();
+  const run = copyExample(directory.path);
+  const rows = '\uFEFFid,customer,cents\r\n1,"Müller, Jörg",5\r\n2,"Bob ""Q"" Roy",6\r\n\r\n';
+  Deno.writeTextFileSync(`${directory.path}/sales.csv`, rows);
+  const { code, stdout, stderr } = await run(`${IMPORT}\nsqlite3 data/sales.db 'SELECT customer FROM sales'`);
+  assert.deepEqual([code, stdout], [0, 'rows in the database: 2\nMüller, Jörg\nBob "Q" Roy\n'], stderr);
+});
+
 Deno.test("the nightly import fails when its file is missing", async () => {
   using directory = temporaryDirectory();
   const { code, stdout } = await copyExample(directory.path)(`rm sales.csv\n${IMPORT}`);
-  assert.deepEqual([code, stdout], [2, ""]);
+  assert.deepEqual([code, stdout], [1, ""]);
 });
