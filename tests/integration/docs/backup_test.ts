@@ -31,17 +31,22 @@ Deno.test("the script removes nothing when one of its arguments is wrong", async
 });
 
 Deno.test("the script keeps the copy of a lost bus when a publisher has begun a new one", async () => {
-  for (const read of ["", "ollie sub ./bus"]) {
-    using directory = temporaryDirectory();
-    const run = (script: string) => shell(script, { cwd: directory.path, env: { SCRIPT } });
-    const saved = await run(`set -e; for color in red blue; do
-      ollie pub -d $color ./bus color\n${read}\n"$SCRIPT" bus copy
-    done`);
-    assert.equal(saved.code, 0, saved.stderr);
-    const { code, stderr } = await run(`rm -r bus; ollie pub -d green ./bus color\n${read}\n"$SCRIPT" bus copy`);
-    assert.deepEqual([code, /it is the copy of another bus/.test(stderr)], [1, true], stderr);
-    assert.equal(await succeed("events", "-f", "text", `${directory.path}/copy`), "color red\ncolor blue\n");
+  using directory = temporaryDirectory();
+  const run = (script: string) =>
+    shell(`set -e; ${script}; "$SCRIPT" bus copy`, { cwd: directory.path, env: { SCRIPT } });
+  // Neither a prune of all events nor a first worker makes it another bus.
+  const changes = [
+    "ollie pub -d red ./bus color",
+    "ollie prune --keep 0 ./bus; ollie pub -d blue ./bus color",
+    "ollie work -g g --drain ./bus -- true",
+  ];
+  for (const change of changes) {
+    const { code, stderr } = await run(change);
+    assert.equal(code, 0, stderr);
   }
+  const { code, stderr } = await run("rm -r bus; ollie pub -d green ./bus color");
+  assert.deepEqual([code, /it is the copy of another bus/.test(stderr)], [1, true], stderr);
+  assert.equal(await succeed("events", "-f", "text", `${directory.path}/copy`), "color blue\n");
 });
 
 Deno.test("the script names a missing program before it writes anything", async () => {
