@@ -12,7 +12,7 @@ export default function App() {
     <form action={async (form) => setRefused(!await logIn(form))}>
       <input name="name" aria-label="Name" placeholder="Name" required />
       <input name="password" aria-label="Password" placeholder="Password" type="password" required />
-      <button>Log in</button>
+      <button type="submit">Log in</button>
       {refused && <p role="alert">Wrong name or password</p>}
     </form>
   );
@@ -52,7 +52,7 @@ function Room({ spoke, room }: { spoke: ChatSpoke; room: string }) {
       </div>
       <form action={(form) => send(String(form.get("text")))}>
         <input name="text" aria-label="Message" autoComplete="off" required />
-        <button>Send</button>
+        <button type="submit">Send</button>
       </form>
       {error && <p role="alert">{error.message}</p>}
     </>

@@ -37,7 +37,7 @@ Deno.test("the script keeps the copy of a lost bus when a publisher has begun a 
   // Neither a prune of all events nor a first worker makes it another bus.
   const changes = [
     "ollie pub -d red ./bus color",
-    "ollie prune --keep 0 ./bus; ollie pub -d blue ./bus color",
+    "ollie prune -e color --keep 0 ./bus; ollie pub -d blue ./bus color",
     "ollie work -g g --drain ./bus -- true",
   ];
   for (const change of changes) {
