@@ -57,7 +57,8 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     parseRequestUrl(request)?.pathname.slice(prefix.length).replace(LAST_SLASHES, "") || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
   app.onError((error, { req }) => {
-    const failure = toHttpError(error, log);
+    // A program's verifier or bus can throw any value. Hono wraps it in an error without a message.
+    const failure = toHttpError(error.message === "" && "cause" in error ? toError(error.cause) : error, log);
     onRefused?.(failure.message);
     const response = shouldReconnect(req.raw, failure) ? toEmptyEventStream(failure) : format(failure);
     response.headers.set(ERROR_CODE_HEADER, failure.code);
@@ -86,8 +87,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     } catch {
       throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
     }
-    // A program's verifier or bus can throw any value, of which Hono would make an error without a message.
-    return next().catch((thrown) => Promise.reject(toError(thrown)));
+    return next();
   });
   return app;
 }

@@ -118,7 +118,10 @@ Deno.test("other stores reject a backup, and name the guide", async () => {
   using directory = temporaryDirectory();
   for (const address of ["mem:", directory.path]) {
     await using bus = await openBus(address);
-    await assert.rejects(bus.backup(`${directory.path}/copy`), { code: "unsupported", message: /guides\/backup\.md/ });
+    await assert.rejects(bus.backup(`${directory.path}/copy`), {
+      code: "unsupported",
+      message: /backup-and-upgrade\.md/,
+    });
   }
 });
 

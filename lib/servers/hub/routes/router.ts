@@ -40,10 +40,11 @@ export class Router {
     operation: Op,
     handle: (context: Context, parse: () => Input<Op>) => Reply,
   ): void {
-    this.#handlers.set(
-      operation,
-      (context) => handle(context, () => parseInput(operation, context.req.raw, context.req.param())),
-    );
+    // A path can end before its topic or filter, which is then empty.
+    const empty = Object.fromEntries(Object.keys(operation.params?.entries ?? {}).map((name) => [name, ""]));
+    this.#handlers.set(operation, (context) => {
+      return handle(context, () => parseInput(operation, context.req.raw, { ...empty, ...context.req.param() }));
+    });
   }
 
   /** Adds the operations and their document to an app. If two paths match a request, the earlier one gets it. */
@@ -54,7 +55,9 @@ export class Router {
       return createUncachedResponse(await document, "application/json");
     });
     for (const [path, routes] of Map.groupBy(this.#handlers, ([{ path }]) => path)) {
-      addRoute(app, path, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
+      // An empty topic or filter at the end gets status 400, since 404 would mean that there is no event.
+      const route = path.endsWith("{.*}") ? `${path}?` : path;
+      addRoute(app, route, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
     }
   }
 

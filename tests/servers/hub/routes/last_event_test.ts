@@ -74,7 +74,7 @@ Deno.test("a request for the last event that cannot be answered gets a suitable 
       ["GET", "/last/color?wait=3", 400, /^unknown parameter "wait"; use format=$/],
       ["GET", "/last/color?format=xml", 400, /^format= takes sse, ndjson, cloudevents, not "xml"$/],
       ["POST", "/last/color", 405, /^this path takes GET, not POST$/],
-      ["GET", "/last", 404, /^there is no \/last here/],
+      ["GET", "/last", 400, /^the topic "" is empty/],
     ] as const
   ) {
     const response = await fetch(`${served.url}${path}`, { method });
