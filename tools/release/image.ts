@@ -59,7 +59,9 @@ async function copy(from: string, to: string): Promise<void> {
 
 /** Lists the files that the loader reads to start a program, including the loader. */
 async function listSharedLibraries(executable: string): Promise<string[]> {
-  const { success, stdout } = await new Deno.Command("ldd", { args: [executable], stderr: "inherit" }).output();
+  // The image has no cache for its loader, so it needs Debian's libraries even if this machine prefers others.
+  const env = { LD_LIBRARY_PATH: `/lib/${Deno.build.arch}-linux-gnu` };
+  const { success, stdout } = await new Deno.Command("ldd", { args: [executable], env, stderr: "inherit" }).output();
   if (!success) throw new Error(`cannot list the libraries of ${executable}`);
   return Array.from(new TextDecoder().decode(stdout).matchAll(/(\/\S+) \(0x/g), ([, path]) => path);
 }
