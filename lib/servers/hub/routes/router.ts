@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { HttpError } from "../../../platform/network/http_error.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
 import { createJsonResponse } from "../../http/json_response.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
@@ -40,11 +41,10 @@ export class Router {
     operation: Op,
     handle: (context: Context, parse: () => Input<Op>) => Reply,
   ): void {
-    // A path can end before its topic or filter, which is then empty.
-    const empty = Object.fromEntries(Object.keys(operation.params?.entries ?? {}).map((name) => [name, ""]));
-    this.#handlers.set(operation, (context) => {
-      return handle(context, () => parseInput(operation, context.req.raw, { ...empty, ...context.req.param() }));
-    });
+    this.#handlers.set(
+      operation,
+      (context) => handle(context, () => parseInput(operation, context.req.raw, context.req.param())),
+    );
   }
 
   /** Adds the operations and their document to an app. If two paths match a request, the earlier one gets it. */
@@ -54,11 +54,11 @@ export class Router {
       const document = this.#documents[forms] ??= this.#generateDocument(forms);
       return createUncachedResponse(await document, "application/json");
     });
-    for (const [path, routes] of Map.groupBy(this.#handlers, ([{ path }]) => path)) {
-      // An empty topic or filter at the end gets status 400, since 404 would mean that there is no event.
-      const route = path.endsWith("{.*}") ? `${path}?` : path;
-      addRoute(app, route, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
+    const routesByPath = Map.groupBy(this.#handlers, ([{ path }]) => path);
+    for (const [path, routes] of routesByPath) {
+      addRoute(app, path, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
     }
+    for (const path of routesByPath.keys()) refuseMissingName(app, path);
   }
 
   async #generateDocument(forms: Forms): Promise<Uint8Array> {
@@ -66,6 +66,18 @@ export class Router {
     const operations = [...this.#handlers.keys()].map((all) => forms === "all" ? all : { ...all, ...all.plain });
     return new TextEncoder().encode(generateDocument(operations));
   }
+}
+
+/**
+ * Answers 400 to a path that ends before the topic or filter of a route, since 404 would mean that there is no event.
+ * An earlier route with that path, such as `/pub`, keeps its requests.
+ */
+function refuseMissingName(app: App<TextSocket>, path: string): void {
+  const [, base, name] = /^(.+)\/:(\w+)\{\.\*\}$/.exec(path) ?? [];
+  if (base === undefined) return;
+  app.all(base, () => {
+    throw new HttpError(400, `the ${name} is missing; write ${base}/${name.toUpperCase()}`);
+  });
 }
 
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */

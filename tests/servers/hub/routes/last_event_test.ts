@@ -69,12 +69,12 @@ Deno.test("a request for the last event that cannot be answered gets a suitable 
   await using served = await ServedDirectory.start();
   for (
     const [method, path, status, line] of [
-      ["GET", "/last/", 400, /^the topic "" is empty/],
+      ["GET", "/last/", 400, /^the topic is missing; write \/last\/TOPIC$/],
       ["GET", "/last/a.*", 400, /^the topic "a\.\*" is a filter, not a topic/],
       ["GET", "/last/color?wait=3", 400, /^unknown parameter "wait"; use format=$/],
       ["GET", "/last/color?format=xml", 400, /^format= takes sse, ndjson, cloudevents, not "xml"$/],
       ["POST", "/last/color", 405, /^this path takes GET, not POST$/],
-      ["GET", "/last", 400, /^the topic "" is empty/],
+      ["GET", "/last", 400, /^the topic is missing; write \/last\/TOPIC$/],
     ] as const
   ) {
     const response = await fetch(`${served.url}${path}`, { method });
