@@ -179,6 +179,21 @@ Deno.test("--header adds headers, and --key publishes once", async () => {
   assert.deepEqual(headers, { "content-type": "text/plain; charset=utf-8", a: "b=c" });
 });
 
+Deno.test("ollie pub --json names the first duplicate and counts all, or names each with --verbose", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  const toLines = (...keys: string[]) => keys.map((key) => `{"topic":"row","payload":1,"key":"${key}"}\n`).join("");
+  const ids = (await ollie(["pub", "--json", "-v", bus], { stdin: toLines("a", "b") })).stdout.split("\n");
+  const notice = (line: number, id: string) =>
+    `ollie pub: line ${line}: not published again: ${id} has the same topic and key\n`;
+  const plain = await ollie(["pub", "--json", bus], { stdin: toLines("c", "a", "b") });
+  const total = "ollie pub: not published again: 2 lines in all; --verbose names each\n";
+  assert.deepEqual([plain.code, plain.stderr], [0, notice(2, ids[0]) + total]);
+  const verbose = await ollie(["pub", "--json", "-v", bus], { stdin: toLines("d", "a", "b") });
+  assert.deepEqual([verbose.code, verbose.stderr], [0, notice(2, ids[0]) + notice(3, ids[1])]);
+  assert.equal(readEvents(bus).length, 4);
+});
+
 Deno.test("ollie pub refuses contradictory options", async () => {
   for (
     const [args, reason] of [

@@ -48,6 +48,7 @@ export async function publishLines(
   let lastReadLine = 0;
   let publishedCount = 0;
   let badCount = 0;
+  let duplicateCount = 0;
   /** The numbers of the lines without an acknowledgement, the first one last. */
   let pendingLines: number[] = [];
   const getNextLine = () => pendingLines.at(-1) ?? lastReadLine + 1;
@@ -70,6 +71,10 @@ export async function publishLines(
           logLine("ollie pub", `line ${number}: ${result.message}`, { level: "error" });
         } else {
           publishedCount++;
+          // Each row of a repeated import is a duplicate, so only the total follows the first.
+          if (result.duplicate && (++duplicateCount === 1 || values.verbose)) {
+            logLine("ollie pub", `line ${number}: not published again: ${result.id} has the same topic and key`);
+          }
           await report(result);
         }
       }
@@ -81,6 +86,9 @@ export async function publishLines(
   }
   // The publisher may still hold the last events.
   await publisher.close();
+  if (duplicateCount > 1 && !values.verbose) {
+    logLine("ollie pub", `not published again: ${duplicateCount} lines in all; --verbose names each`);
+  }
   if (badCount > 0) {
     throw new CommandError(
       `cannot publish ${badCount} of ${
