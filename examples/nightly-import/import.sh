@@ -21,7 +21,9 @@ ollie work -g load -e sale --batch 500 --dead-on 65 --drain "$bus" -- sh "$here/
 ollie prune --older-than 7d "$bus" > /dev/null
 
 sqlite3 "$database" "SELECT 'rows in the database: ' || count(*) FROM sales"
-ollie jobs show --state dead --json -g load "$bus" | jq -r '"not loaded: \(.payload | join(","))"'
 
 # Unlike the worker's status, this one also counts the jobs that died in an earlier run.
-ollie jobs wait -g load -W 10s "$bus"
+ollie jobs wait -g load -W 10s "$bus" && exit
+ollie jobs show --state dead --json -g load "$bus" | jq -r '"not loaded: \(.payload | @csv)"'
+echo "these rows are reported until you drop or retry their jobs; see $here/README.md" >&2
+exit 1

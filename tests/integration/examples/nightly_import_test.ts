@@ -23,7 +23,7 @@ Deno.test("the nightly import reports its bad row until that is corrected, and q
   const run = copyExample(directory.path);
   for (const _night of [1, 2]) {
     const { code, stdout, stderr } = await run(IMPORT);
-    assert.deepEqual([code, stdout], [1, "rows in the database: 3\nnot loaded: 3,Cy Park,twelve\n"], stderr);
+    assert.deepEqual([code, stdout], [1, 'rows in the database: 3\nnot loaded: "3","Cy Park","twelve"\n'], stderr);
   }
   const file = `${directory.path}/sales.csv`;
   Deno.writeTextFileSync(file, Deno.readTextFileSync(file).replace("twelve", "12"));
@@ -42,6 +42,7 @@ Deno.test("the nightly import loads 1200 rows with a few commands", async () => 
   Deno.writeTextFileSync(`${path}/load.sh`, "echo >> commands\n", { append: true });
   const { code, stdout, stderr } = await run(IMPORT);
   assert.deepEqual([code, stdout], [0, "rows in the database: 1200\n"], stderr);
+  assert.doesNotMatch(stderr, /dead/);
   // A slow machine may start a batch before it is full.
   assert(Deno.readTextFileSync(`${path}/commands`).length < 100);
 });
