@@ -29,8 +29,9 @@ export function TruncatedName({ name, shared = 0, class: className = "" }: Trunc
   if (end === "") return <span class={`cut ${className}`} title={name}>{name}</span>;
   // The style sheet gives each part room for three characters.
   const cut = shared < 3 ? 0 : Math.min(shared, start.length - 3);
+  // A screen reader would read the parts as separate words. The role replaces them by the label.
   return (
-    <span class={`name ${className}`} title={name}>
+    <span class={`name ${className}`} title={name} role="img" aria-label={name}>
       {cut > 0 && <span>{start.slice(0, cut)}</span>}
       <span>{start.slice(cut)}</span>
       <span>{end}</span>
@@ -42,7 +43,7 @@ export function TruncatedName({ name, shared = 0, class: className = "" }: Trunc
 export function NameCell({ name, shared, ...button }: TruncatedNameProps & AriaAttributes) {
   return (
     <th scope="row">
-      <Button tabindex={-1} aria-label={name} {...button}>
+      <Button tabindex={-1} {...button}>
         <TruncatedName name={name} shared={shared} />
       </Button>
     </th>

@@ -82,6 +82,12 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
     await check(page, "the live view");
   });
 
+  await t.step("a screen reader gets a long topic in one piece", async () => {
+    const name = "sensor.2.place-place-place";
+    assert.equal(await page.locator("#topics").getByRole("button", { name, exact: true }).count(), 1);
+    assert.equal(await page.locator("#tail").getByRole("button", { name }).count(), 1);
+  });
+
   await t.step("a dead job with its payload and output", async () => {
     await page.locator("#groups button").click();
     await page.locator("#job-states").getByText("Dead").click();
