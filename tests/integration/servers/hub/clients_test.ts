@@ -123,7 +123,7 @@ Deno.test("npm eventsource resumes after a kill of the hub and misses no event",
   }
 });
 
-for (const version of [3, 4]) {
+for (const version of [3, 5]) {
   Deno.test(`npm eventsource ${version} misses no event when its stream is cut before the first one`, async () => {
     using directory = temporaryDirectory();
     await using hub = await HubProcess.start(directory.path);

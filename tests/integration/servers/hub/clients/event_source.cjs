@@ -6,3 +6,6 @@ const source = new EventSource(process.argv[2]);
 source.onopen = () => console.log("open");
 source.onmessage = ({ data }) => console.log(data);
 source.addEventListener("__error", ({ data }) => console.log("missed", data));
+
+// Version 5 lets the process exit while it waits to reconnect.
+setInterval(() => {}, 60_000);
