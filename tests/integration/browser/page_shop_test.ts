@@ -74,7 +74,7 @@ Deno.test("the dashboard of a shop", async (t) => {
   });
 
   await t.step("a topic of numbers has a plot of its stored and live values", async () => {
-    await desktop.locator("#topics").getByLabel(SENSORS[0]).click();
+    await desktop.locator("#topics").getByRole("button", { name: SENSORS[0] }).click();
     await says(desktop, "#values-note", "4 values from -2 to 5");
     await bus.publish(SENSORS[0], "7.5");
     await says(desktop, "#value b", "7.5");
@@ -89,13 +89,13 @@ Deno.test("the dashboard of a shop", async (t) => {
     for (const values of [[0.3, 0.1 + 0.2], [999999999999998, 999999999999998.2]]) {
       const topic = `close.${values[0]}`;
       for (const value of values) await bus.publish(topic, String(value));
-      await desktop.locator("#topics").getByLabel(topic).click();
+      await desktop.locator("#topics").getByRole("button", { name: topic }).click();
       await says(desktop, "#values-note", `2 values from ${values.join(" to ")}`);
     }
   });
 
   await t.step("a topic of other payloads has no plot", async () => {
-    await desktop.locator("#topics").getByLabel("order.paid").click();
+    await desktop.locator("#topics").getByRole("button", { name: "order.paid" }).click();
     await desktop.locator("#tail").getByText("A-14999").waitFor();
     assert.equal(await desktop.locator("#values").count(), 0);
   });

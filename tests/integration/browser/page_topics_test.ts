@@ -72,7 +72,7 @@ Deno.test("the tables of the dashboard", async (t) => {
     await page.locator("#groups tr").hover();
     await stack.use(bus.work("archive", "file.*")).ready;
     await rowsAre(page, "#groups tr", "th", ["resize", "archive"]);
-    await page.locator("#groups").getByLabel("resize").click();
+    await page.locator("#groups").getByRole("button", { name: "resize" }).click();
     await page.locator("#jobs li").hover();
     await finishJob("image.b");
     await rowsAre(page, "#jobs li", ".topic", ["image.a", "image.b"]);
