@@ -6,6 +6,8 @@
 import { type Log, logToConsole } from "../runtime/callbacks.ts";
 import { errorMessage, hasCode, isDiskFull, isOutOfDescriptors, isSystemError, listCauses } from "../runtime/errors.ts";
 import { throttleLog } from "../runtime/throttle_log.ts";
+import { FAILED_SYNC, isDatabaseFull, isFailedSync, isIoError } from "../sqlite/sqlite.ts";
+import type { UnusableDatabaseError } from "../sqlite/unusable_database.ts";
 import { type BusError, type ErrorCode, toErrorCode } from "./bus_error.ts";
 
 /** The text for an error whose message is not marked as public. */
@@ -26,14 +28,14 @@ const GENERAL_SENTENCES: Readonly<Record<ErrorCode, string>> = {
   "failed": "the bus has failed",
 };
 
-/** SQLite's result code for a full disk. */
-const SQLITE_FULL = 13;
-
 /** Returns the reason of an error of the system that clients may know. The system's own messages have paths. */
 function findSystemReason(error: unknown): string | undefined {
-  if (isDiskFull(error) || Object(error).errcode === SQLITE_FULL) return "no space left on device";
+  const { publicReason }: Partial<UnusableDatabaseError> = Object(error);
+  if (publicReason !== undefined) return publicReason;
+  if (isFailedSync(error)) return FAILED_SYNC;
+  if (isDiskFull(error) || isDatabaseFull(error)) return "no space left on device";
   if (isSystemError(error, "PermissionDenied")) return "permission denied";
-  if (hasCode(error, "EIO")) return "input/output error";
+  if (hasCode(error, "EIO") || isIoError(error)) return "input/output error";
   if (hasCode(error, "EROFS")) return "read-only file system";
   return isOutOfDescriptors(error) ? "too many open files" : undefined;
 }

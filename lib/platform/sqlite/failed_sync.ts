@@ -29,7 +29,7 @@ import { createSystemError, errorReason, isWriteRefused, tryOrUndefined } from "
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
 import { FileLock } from "./file_lock.ts";
-import { isCorrupt, runIfUnused } from "./sqlite.ts";
+import { FAILED_SYNC, isCorrupt, runIfUnused } from "./sqlite.ts";
 import { DatabaseInUseError, UnusableDatabaseError } from "./unusable_database.ts";
 
 /** Time after which the marker is opened again by its name, in milliseconds. */
@@ -40,10 +40,13 @@ const COPY_CHUNK_BYTES = 1024 * 1024;
 /** The remedy for a connection that has stopped. */
 export const FAILED_SYNC_REMEDY = "check the disk and its space, then start all programs of the bus again";
 
+/** A client can meet each error of this file after the same failure, so it receives one reason for all. */
+const ERROR_OPTIONS = { publicReason: FAILED_SYNC };
+
 /** The error of a connection that was open when a sync failed. */
 export class FailedSyncError extends UnusableDatabaseError {
   constructor() {
-    super("unavailable", "the disk has failed to sync, which has stopped the database", FAILED_SYNC_REMEDY);
+    super("unavailable", `${FAILED_SYNC}, which has stopped the database`, FAILED_SYNC_REMEDY, ERROR_OPTIONS);
   }
 }
 
@@ -111,7 +114,7 @@ function resizeMarker(path: string, size: 0 | 1): void {
  */
 export function recoverFromFailedSync(path: string, markerPath: string): void {
   if (!needsRecovery(markerPath)) return;
-  const failure = "the disk has failed to sync, and the database cannot be recovered";
+  const failure = `${FAILED_SYNC}, and the database cannot be recovered`;
   try {
     if (tryRecover(path, markerPath)) return;
   } catch (error) {
@@ -119,9 +122,9 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
     const remedy = isWriteRefused(error)
       ? "run ollie doctor on the bus as its owner, or else as root"
       : `check the disk and make room for a copy of ${path}, or restart the machine and only then remove ${markerPath}`;
-    throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)})`, remedy);
+    throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)})`, remedy, ERROR_OPTIONS);
   }
-  throw new DatabaseInUseError("unavailable", `${failure} while a program has it open`, path);
+  throw new DatabaseInUseError("unavailable", `${failure} while a program has it open`, path, ERROR_OPTIONS);
 }
 
 /** Returns `false` if the database is in use, or another process is recovering it. */

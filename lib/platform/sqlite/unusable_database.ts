@@ -13,18 +13,26 @@ const RETRY_RANGE_MS = [15, 350] as const;
 /** Number of pauses. A short command such as `ollie pub` ends within them. */
 const MAX_RETRIES = 10;
 
+/** Options of an {@linkcode UnusableDatabaseError}. */
+interface UnusableDatabaseOptions {
+  /** The part of the reason that the clients of a server may read. */
+  readonly publicReason?: string | undefined;
+}
+
 /** The error for sound files that this process cannot use. */
 export class UnusableDatabaseError extends Error {
   override name = "UnusableDatabaseError";
   readonly code: ErrorCode;
   readonly reason: string;
   readonly remedy: string;
+  readonly publicReason: string | undefined;
 
-  constructor(code: ErrorCode, reason: string, remedy: string) {
+  constructor(code: ErrorCode, reason: string, remedy: string, { publicReason }: UnusableDatabaseOptions = {}) {
     super(`${reason}; ${remedy}`);
     this.code = code;
     this.reason = reason;
     this.remedy = remedy;
+    this.publicReason = publicReason;
   }
 }
 
@@ -32,8 +40,8 @@ export class UnusableDatabaseError extends Error {
 export class DatabaseInUseError extends UnusableDatabaseError {
   readonly path: string;
 
-  constructor(code: ErrorCode, reason: string, path: string) {
-    super(code, reason, `stop that process, which root can find with lsof ${path}`);
+  constructor(code: ErrorCode, reason: string, path: string, options?: UnusableDatabaseOptions) {
+    super(code, reason, `stop that process, which root can find with lsof ${path}`, options);
     this.path = path;
   }
 }
@@ -56,8 +64,8 @@ export async function retryWhileInUse<Result>(open: () => Result | Promise<Resul
   }
 }
 
-function addLockHolders({ code, reason, remedy, path }: DatabaseInUseError): UnusableDatabaseError {
+function addLockHolders({ code, reason, remedy, path, publicReason }: DatabaseInUseError): UnusableDatabaseError {
   const holders = describeLockHolders([path]);
   if (holders.length > 0) remedy = ["stop these first:", ...holders].join("\n  ");
-  return new UnusableDatabaseError(code, reason, remedy);
+  return new UnusableDatabaseError(code, reason, remedy, { publicReason });
 }

@@ -2,9 +2,12 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { formatPublicError } from "../../../lib/platform/errors/public_error.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { WatchedDisk } from "./watched_disk.ts";
 
 const STORES = {
   "a SQLite bus": { scheme: "sqlite", file: "bus", marker: "bus-run/failed" },
@@ -17,6 +20,14 @@ const STOPPED = { code: "unavailable", message: /the disk has failed to sync/ };
 
 function schedule(bus: RawBus, topic: string): Promise<unknown> {
   return bus.publish(topic, "", { due: new Date(Date.now() + 3_600_000).toISOString() });
+}
+
+/** Checks the error for a new schedule, and the text that the client of a server would receive for it. */
+async function assertRefused(bus: RawBus, expected: RegExp | typeof STOPPED): Promise<void> {
+  const refused = schedule(bus, "refused");
+  await assert.rejects(refused, expected);
+  const text = await refused.catch((error) => formatPublicError(error, () => {}));
+  assert.equal(text, "the bus is unavailable: the disk has failed to sync");
 }
 
 async function listSchedules(bus: RawBus): Promise<string[] | undefined> {
@@ -49,10 +60,27 @@ for (const [name, { scheme, file, marker }] of Object.entries(STORES)) {
     const statFiles = () => files.map((path) => Deno.statSync(path)).map(({ ino, size }) => ({ ino, size }));
     const before = statFiles();
     store.recordFailure();
-    await assert.rejects(schedule(bus, "refused"), STOPPED);
+    await assertRefused(bus, STOPPED);
     await bus.close();
-    await assert.rejects(schedule(bus, "refused"), /cannot be recovered while a program has it open; stop/);
+    await assertRefused(bus, /cannot be recovered while a program has it open; stop/);
     assert.deepEqual(statFiles(), before);
+  });
+
+  Deno.test(`a hub tells its clients of a failed sync of ${name}, and names no path`, async () => {
+    await using store = await openStore();
+    await using hub = await serveHub(store.bus, { port: 0, log: () => {} });
+    using disk = new WatchedDisk();
+    disk.plan("lost sync", [true]);
+    const response = await fetch(`${hub.url}/pub/later?due=1h`, { method: "POST" });
+    assert.match(await response.text(), /^the bus [\w ,]+ may or may not be stored: the disk has failed to sync\n$/);
+  });
+
+  Deno.test(`after a failed sync, ${name} refuses events while its files cannot be copied`, async () => {
+    await using store = await openStore();
+    store.recordFailure();
+    await store.bus.close();
+    Deno.mkdirSync(`${store.files[1]}-unfinished-recovery/obstacle`, { recursive: true });
+    await assertRefused(store.bus, /cannot be recovered \(directory not empty\); check the disk/);
   });
 
   Deno.test(`after a failed sync, ${name} goes on in new files with the same content and mode`, async () => {

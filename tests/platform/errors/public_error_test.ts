@@ -56,6 +56,18 @@ Deno.test("a client learns that the disk is full, and not which file is on it", 
   assert.equal(report(wrapError(cause, "cannot publish to /a"))[0], "the bus has failed: no space left on device");
 });
 
+Deno.test("a client learns a fault of the disk from SQLite, which does not always give its result code", () => {
+  for (
+    const [message, reason] of [["database or disk is full", "no space left on device"], [
+      "disk I/O error",
+      "input/output error",
+    ]]
+  ) {
+    const cause = Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR" });
+    assert.equal(report(wrapError(cause, "cannot publish to /a"))[0], `the bus has failed: ${reason}`);
+  }
+});
+
 Deno.test("the log receives a repeated error once, and each other error too", () => {
   const logged: string[] = [];
   const log = (line: string) => void logged.push(line);

@@ -122,7 +122,7 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
     // The disk may still have a few blocks that it has used before.
     await assert.rejects(async () => {
       for (;;) await postNew("job");
-    }, /no space left|input\/output error|disk I\/O error|failed to sync|disk is full|read-only file system/);
+    }, /no space left|input\/output error|failed to sync|read-only file system/);
   }
 
   // If a block of a directory has failed, ext4 has stopped. The programs then fail before the cut.
