@@ -57,12 +57,8 @@ Deno.test("a client learns that the disk is full, and not which file is on it", 
 });
 
 Deno.test("a client learns a fault of the disk from SQLite, which does not always give its result code", () => {
-  for (
-    const [message, reason] of [["database or disk is full", "no space left on device"], [
-      "disk I/O error",
-      "input/output error",
-    ]]
-  ) {
+  const reasons = { "database or disk is full": "no space left on device", "disk I/O error": "input/output error" };
+  for (const [message, reason] of Object.entries(reasons)) {
     const cause = Object.assign(new Error(message), { code: "ERR_SQLITE_ERROR" });
     assert.equal(report(wrapError(cause, "cannot publish to /a"))[0], `the bus has failed: ${reason}`);
   }
