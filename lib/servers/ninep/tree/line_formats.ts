@@ -15,8 +15,9 @@ import { measurePayload, validatePayload } from "../../../core/event/payload.ts"
 import { checkTopic } from "../../../core/event/topic.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
-import { decodeClientText, REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
+import { REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
 import { Errno, NinepError } from "../../../protocols/ninep/error.ts";
+import { decodeClientText } from "../../../protocols/ninep/server_error.ts";
 
 /** The format of the lines of a file. Its functions throw the error for the client. */
 export interface LineFormat {
