@@ -5,6 +5,7 @@ import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { CommitSignal } from "../../../lib/backends/sqlite/commit_signal.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
+import { until } from "../../support/deadline.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { awaitReady, take, takeJob, takeTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -222,6 +223,8 @@ test("each commit of another connection wakes a subscriber, without a poll", asy
     "setTimeout",
     (callback, ms = 0) => setTimeout(ms < 200 ? callback : () => {}, ms),
   );
+  const watch = mock.fn(CommitSignal.prototype.watch);
+  using _watch = replaceMethod(CommitSignal.prototype, "watch", watch);
   await using other = new SqliteBus(path);
   await using events = await awaitReady(other.subscribe("n"));
   for (let n = 0; n < 5; n++) {
@@ -231,6 +234,9 @@ test("each commit of another connection wakes a subscriber, without a poll", asy
   // Of two connections that both publish and subscribe, the first to publish signals in another way.
   await other.publish("start", "");
   await using answers = await awaitReady(publisher.subscribe("answer"));
+  // On macOS, a watch that begins drops the signals in flight, which only a poll makes up for.
+  await until("both watches", () => watch.mock.callCount() === 2);
+  await Promise.all(watch.mock.calls.map(({ result }) => result));
   for (let n = 0; n < 10; n++) {
     await other.publish("answer", `${n}`);
     assert.deepEqual(await takeTexts(answers, 1), [`${n}`]);
