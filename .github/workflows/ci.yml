@@ -52,10 +52,10 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - run: deno task compile
       - run: deno run --allow-all tools/release/smoke.ts dist/ollie
       - if: runner.os == 'macOS'
-        run: npx -y deno@2.9.6 task install && ~/.local/bin/ollie --version
+        run: npx -y deno@2.9.10 task install && ~/.local/bin/ollie --version
       - if: runner.os == 'macOS'
-        run: npx -y deno@2.9.6 task test
+        run: npx -y deno@2.9.10 task test

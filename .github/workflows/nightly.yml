@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - run: deno audit
 
   coverage:
@@ -36,7 +36,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - run: deno task coverage
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v7

@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - run: deno publish --dry-run
       - run: deno task release --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
@@ -70,7 +70,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - uses: actions/download-artifact@v7
         with:
           name: release
@@ -99,7 +99,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - uses: actions/download-artifact@v7
         with:
           name: release
@@ -129,7 +129,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - uses: actions/download-artifact@v7
         with:
           name: release
@@ -159,7 +159,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       - uses: actions/download-artifact@v7
         with:
           name: release
@@ -196,7 +196,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.6
+          deno-version: 2.9.10
       # Trusted publishing needs npm 11.5.1, which the runner's own Node lacks.
       - uses: actions/setup-node@v6
         with:

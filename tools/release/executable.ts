@@ -7,7 +7,7 @@
 import { globSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { IROH_IMPORTER, writeBundle, writeImportMap } from "./bundle.ts";
-import { getBundleArguments, ROOT } from "./program.ts";
+import { findBuildDeno, getBundleArguments, ROOT } from "./program.ts";
 
 /**
  * Compiles the executable.
@@ -34,7 +34,7 @@ export async function compileBundle(directory: string, output: string, ...flags:
   // WORKAROUND(Deno 2.9.6): Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);
   const included = globSync("*", { cwd: directory }).sort();
-  const command = new Deno.Command(Deno.execPath(), {
+  const command = new Deno.Command(findBuildDeno(), {
     args: [
       "compile",
       "--quiet",

@@ -14,7 +14,7 @@ import { ROOT } from "./program.ts";
 const OUTPUT = "dist/module";
 
 /** The user may lack Deno. As a development dependency, it would get into `deno.lock`, and Deno would download itself. */
-const PREPARE = "npx -y deno@2.9.6 run --quiet --no-prompt --allow-all tools/release/git_package.ts modules";
+const PREPARE = "npx -y deno@2.9.10 run --quiet --no-prompt --allow-all tools/release/git_package.ts modules";
 
 /** Returns the text of the repository's `package.json`: the manifest of the published package, with other paths. */
 export async function formatManifest(): Promise<string> {

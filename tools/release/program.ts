@@ -52,6 +52,14 @@ const HEAP_FLAGS = "--v8-flags=" + [
   "--max-old-space-size=4096",
 ].join();
 
+/**
+ * Returns the Deno for `deno compile` and `deno publish`. Both download a program: the base of an executable, and JSR's
+ * own tool. Where they cannot, `$BUILD_DENO` names an older Deno, whose base is in `$DENORT_BIN`.
+ */
+export function findBuildDeno(): string {
+  return Deno.env.get("BUILD_DENO") ?? Deno.execPath();
+}
+
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
 export function getBundleArguments(directory: string): string[] {
   const modules = ["--no-config", `--import-map=${directory}/${IMPORT_MAP}`, `${directory}/cli.js`];

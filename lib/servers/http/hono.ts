@@ -4,7 +4,7 @@
  *
  * @module
  */
-export type { Context } from "npm:hono@^5.0.9";
-export { Hono } from "npm:hono@^5.0.9/tiny";
-export { parseAccept } from "npm:hono@^5.0.9/utils/accept";
-export { parse as parseCookies, serialize as serializeCookie } from "npm:hono@^5.0.9/utils/cookie";
+export type { Context } from "npm:hono@^5.0.10";
+export { Hono } from "npm:hono@^5.0.10/tiny";
+export { parseAccept } from "npm:hono@^5.0.10/utils/accept";
+export { parse as parseCookies, serialize as serializeCookie } from "npm:hono@^5.0.10/utils/cookie";

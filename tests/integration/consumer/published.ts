@@ -1,6 +1,5 @@
 /** The package as users receive it: the files that would be published, served as a registry does, or copied. */
-
-const ROOT = new URL("../../../", import.meta.url);
+import { findBuildDeno, ROOT } from "../../../tools/release/program.ts";
 
 const manifest: { name: string; version: string; exports: Record<string, string> } = JSON.parse(
   Deno.readTextFileSync(new URL("deno.json", ROOT)),
@@ -17,7 +16,7 @@ export function publishedFiles(): readonly string[] {
 }
 
 function listFiles(): readonly string[] {
-  const { success, stdout, stderr } = new Deno.Command(Deno.execPath(), {
+  const { success, stdout, stderr } = new Deno.Command(findBuildDeno(), {
     // `deno task check` checks the types.
     args: ["publish", "--dry-run", "--allow-dirty", "--no-check"],
     cwd: ROOT,

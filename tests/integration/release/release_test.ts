@@ -1,7 +1,7 @@
 /** `deno task release`, from the command to an archive that is unpacked and run. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { ROOT } from "../../../tools/release/program.ts";
+import { findBuildDeno, ROOT } from "../../../tools/release/program.ts";
 import { getArchiveName, getDirectoryName, TARGETS } from "../../../tools/release/targets.ts";
 import { BUNDLE } from "../../support/bundle.ts";
 import { within } from "../../support/deadline.ts";
@@ -128,7 +128,7 @@ Deno.test("a user's compiled program runs no module that another user has put th
     `import { importModule } from "./modules.ts";
     for (const name of ["own.ts", "planted.ts"]) await importModule(new URL(name, import.meta.url));`,
   );
-  const compiler = new Deno.Command(Deno.execPath(), {
+  const compiler = new Deno.Command(findBuildDeno(), {
     args: ["compile", "--no-check", "--include=own.ts", "--output=app", "main.ts"],
     cwd: path,
   });
