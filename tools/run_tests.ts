@@ -20,11 +20,10 @@ const CONCURRENCY = navigator.hardwareConcurrency + 1;
 const SLOW_FOLDERS = project.test.include.filter((path) => path.startsWith("!")).map((path) => `${path.slice(1)}/`);
 
 /** The start of a quick file's path that names its batch. The two largest folders are split. */
-const BATCH_NAME = /^tests\/(backends\/directory|servers\/hub|[^/]+)/;
+const BATCH_NAME = /^tests\/(backends\/(directory|store\/work|store)|servers\/(hub|mqtt)|[^/]+)/;
 
-/** A file that changes a clock cannot join a batch, since modules of lib remember the latest time. */
-const CHANGES_CLOCK =
-  /\b(Date|performance|realTime)(\.(now|dateNow) = |, "now")|\b(secondsLater|steppedClock|skipTime)\(/;
+/** The comment with which a quick file stays out of its batch. */
+const OWN_ISOLATE = /^\/\/ Needs its own isolate/m;
 
 const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
 
@@ -77,9 +76,9 @@ function planSuites(paths: readonly string[]): Suite[] {
 /** The largest suites come first, since the other cores idle while the last one ends. */
 function planQuickSuites(files: readonly string[]): Suite[] {
   const findBatch = (file: string) =>
-    CHANGES_CLOCK.test(Deno.readTextFileSync(file)) ? undefined : BATCH_NAME.exec(file)?.[0];
+    OWN_ISOLATE.test(Deno.readTextFileSync(file)) ? undefined : BATCH_NAME.exec(file)?.[0];
   return Array.from(Map.groupBy(files, findBatch), ([name, files]) => {
-    if (name === undefined) return { name: "the tests that change a clock", args: files };
+    if (name === undefined) return { name: "the tests with their own isolates", args: files };
     return { name, args: ["tests/support/batch.ts", "--", ...files] };
   }).sort((a, b) => b.args.length - a.args.length);
 }

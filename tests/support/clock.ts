@@ -1,4 +1,4 @@
-/** Changes the date of this process. `tools/run_tests.ts` gives each file that does so an isolate of its own. */
+/** Changes the date of this process. */
 import { replaceMethod } from "./replace.ts";
 
 /** Moves `Date.now()` until the end of the block. A negative number sets it back. */

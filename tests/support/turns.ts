@@ -8,27 +8,31 @@ import { setImmediate } from "node:timers/promises";
 import { Account } from "../../lib/platform/async/fair_share.ts";
 import { realTime } from "../../lib/platform/time/clock.ts";
 
-/** Advances both monotonic clocks for the rest of a test file. To set them back would make the present turn longer. */
+/** Modules of lib remember readings of the monotonic clocks. So no test sets these back, not even at its end. */
+let skippedMs = 0;
+let readRealTime = realTime.now;
+const readPerformance = performance.now.bind(performance);
+realTime.now = () => readRealTime() + skippedMs;
+performance.now = () => readPerformance() + skippedMs;
+
+/** Advances both monotonic clocks, also for the tests that follow. */
 export function skipTime(milliseconds: number): void {
-  for (const clock of [realTime, performance]) {
-    const before = clock.now.bind(clock);
-    clock.now = () => before() + milliseconds;
-  }
+  skippedMs += milliseconds;
 }
 
 /**
- * Replaces `realTime.now()` with a clock that advances only when it is read. Disposing lets real time pass again.
+ * Makes `realTime.now()` advance only when it is read, or by {@linkcode skipTime}. Disposing lets real time pass again.
  *
- * @param stepMs time that each reading takes, in milliseconds. A turn has 2 ms
+ * @param stepMs time that each reading takes, in milliseconds. A turn has 2 ms, and 0 stops the clock
  */
 export function steppedClock(stepMs: number): Disposable {
-  const before = realTime.now;
+  const before = readRealTime;
   let now = Math.ceil(before());
-  realTime.now = () => now += stepMs;
+  readRealTime = () => now += stepMs;
   return {
     [Symbol.dispose]() {
-      realTime.now = before;
-      skipTime(now - before());
+      readRealTime = before;
+      skipTime(Math.ceil(now - before()));
     },
   };
 }

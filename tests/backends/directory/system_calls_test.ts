@@ -1,10 +1,10 @@
 /** The calls to the file system for each event. Unlike times, these counts vary little between machines. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { take } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { skipTime, steppedClock } from "../../support/turns.ts";
 import { listNames } from "./bus_files.ts";
 
 const EVENTS = 300;
@@ -40,8 +40,7 @@ Deno.test("a process neither checks nor reads the files of its own live events",
   await using events = bus.subscribe("n.*");
   await events.ready;
   // An event stays in memory only for a moment, which a slow machine could exceed.
-  const now = realTime.now();
-  using _clock = replaceMethod(realTime, "now", () => now);
+  using _clock = steppedClock(0);
   const paths = await traceCalls(directory.path, () => Promise.all([take(events, EVENTS), publishAll(bus)]));
   // It checks that the name is free.
   const checks = paths.filter((path) => path.includes("/events/")).length / EVENTS;
@@ -59,8 +58,7 @@ Deno.test("a second read of the latest events takes their payloads from the inde
   const readLatest = () => take(bus.subscribe("n.*", { from: "latest", until: "now" }), EVENTS);
   await readLatest();
   // The process also keeps the events that it has just read in memory.
-  const now = realTime.now.bind(realTime);
-  using _clock = replaceMethod(realTime, "now", () => now() + 2000);
+  skipTime(2000);
   const paths = await traceCalls(directory.path, readLatest);
   const checks = paths.filter((path) => path.includes("/events/")).length / EVENTS;
   assert(checks >= 1 && checks < 1.5, `${checks} calls for an event in events/`);

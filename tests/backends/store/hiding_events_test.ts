@@ -2,18 +2,13 @@
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { secondsLater } from "../../support/clock.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const TOPICS = Array.from({ length: 400 }, (_, n) => `door.${n}`);
 const HOUR_MS = 3_600_000;
-
-/** Advances the date for the rest of the file. */
-function skipHours(hours: number): void {
-  const { now } = Date;
-  Date.now = () => now() + hours * HOUR_MS;
-}
 
 for (const scheme of ["sqlite", "dir"]) {
   Deno.test(`${scheme}: retention keeps expired events while they hide others`, async (t) => {
@@ -26,7 +21,7 @@ for (const scheme of ["sqlite", "dir"]) {
       const options = { ttlMs: HOUR_MS / 2 };
       await bus.publishBatch([...TOPICS, "limited.a", "brief"].map((topic) => ({ topic, payload: "new", options })));
     }
-    skipHours(1);
+    using _hourLater = secondsLater(3600);
     const rules = [{ filter: "tick", keep: 0 }, { filter: "limited.>", keep: 1 }];
     await using bus = await openRawBus(address, { sync: false, retention: { rules } });
     await using _reader = bus.subscribe("other");
@@ -58,7 +53,7 @@ for (const scheme of ["sqlite", "dir"]) {
       await runRetention(stored - 1);
     });
     await t.step("one goes after the event that it hides has expired", async () => {
-      skipHours(2);
+      using _later = secondsLater(2 * 3600);
       await runRetention(stored - 3);
     });
     const latest = bus.subscribe(">", { from: "latest", until: "now" });

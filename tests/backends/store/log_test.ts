@@ -17,9 +17,9 @@ import type { Log, Page } from "../../../lib/core/bus/subscription/log.ts";
 import { Tails } from "../../../lib/core/bus/subscription/tail.ts";
 import { GapError } from "../../../lib/core/event/errors.ts";
 import { RawEvent } from "../../../lib/core/event/event.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { skipTime, steppedClock } from "../../support/turns.ts";
 import { Connection, nameEvent, toTime } from "./connection.ts";
 
 /** A subscription to all topics. */
@@ -349,14 +349,14 @@ Deno.test("the shared cache loads an event again after a second, or when another
   using table = new Connection();
   table.append("a");
   const [row] = table.read();
-  let [now, loads] = [0, 0];
-  using _clock = replaceMethod(realTime, "now", () => now);
+  let loads = 0;
+  using _clock = steppedClock(0);
   const cache = new SharedEventCache(({ id }) => {
     loads++;
     return new RawEvent({ id, time: toTime(1), topic: "a", payload: new Uint8Array() });
   });
   const countLoads = (id: string) => (cache.load({ ...row, id }), loads);
   assert.deepEqual(["first", "first", "other"].map(countLoads), [1, 1, 2]);
-  now += 1000;
+  skipTime(1000);
   assert.equal(countLoads("other"), 3);
 });

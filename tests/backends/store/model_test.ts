@@ -2,6 +2,7 @@
 import { steppedClock } from "../../support/turns.ts";
 import { importWithSizes } from "./sizes.ts";
 
+// Needs its own isolate, since the sizes stay replaced.
 const { compareWithModel } = await importWithSizes(() => import("./model.ts"), {
   CHUNK_SIZE: 8,
   MAX_RECENT_CHUNKS: 4,

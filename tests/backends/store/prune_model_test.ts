@@ -8,6 +8,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { type ModelEvent, type ModelRule, ReferencePrune, sortByDate, sumSizes } from "./prune_reference.ts";
 import { importWithSizes } from "./sizes.ts";
 
+// Needs its own isolate, since the sizes and the date stay replaced.
 const { DirectoryBus, SqliteBus } = await importWithSizes(async () => {
   // A bus loads this module only when it prunes.
   await import("../../../lib/backends/store/retention/pruning.ts");

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { RawJob } from "../../../lib/core/work/job.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError, type Job, type OpenedBus } from "../../../mod.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
+import { skipTime } from "../../support/turns.ts";
 
 /** Returns a bus with the group `g`, which keeps the events of `n` from now on. */
 async function openStore(): Promise<MemoryBus> {
@@ -348,11 +348,12 @@ Deno.test("a drain goes on after the bus was unavailable", async () => {
 Deno.test("a drain pauses between slow counts, but not after its last job", async () => {
   await using store = await openStore();
   const list = store.groups.list.bind(store.groups);
-  const { now } = realTime;
   let counts = 0;
-  // Each count takes an hour.
-  using _clock = replaceMethod(realTime, "now", () => now() + counts * 3_600_000);
-  store.groups.list = () => list().finally(() => counts++);
+  store.groups.list = () =>
+    list().finally(() => {
+      counts++;
+      skipTime(3_600_000);
+    });
   for (let number = 0; number < 10; number++) await store.publish("n", "");
   await using worker = wrapBus(store).work("g", "n", () => {}, { rate: { jobs: 1, periodMs: 30 } });
   assert.deepEqual(await within(worker.drain(), "the end of the drain"), { dead: 0 });

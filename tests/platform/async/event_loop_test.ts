@@ -5,6 +5,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/e
 import { Client, runFor, waitForLongTurn } from "../../../lib/platform/async/fair_share.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 
+// Needs its own isolate, since the clock stays replaced.
 let now = 1000;
 realTime.now = () => now;
 

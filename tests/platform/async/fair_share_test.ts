@@ -14,6 +14,7 @@ import { FairSingleFlight } from "../../../lib/platform/async/single_flight.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { PausedAccount } from "../../support/turns.ts";
 
+// Needs its own isolate, since the clock stays replaced.
 let now = 1000;
 realTime.now = () => now;
 

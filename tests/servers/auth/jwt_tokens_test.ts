@@ -1,20 +1,18 @@
 /** The claims and signatures of JSON Web Tokens, and the keys that verify them. */
 import assert from "node:assert/strict";
 import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { parseKeySet, parseSecret } from "../../../lib/servers/auth/jwt_keys.ts";
 import { type JwtOptions, JwtTokens } from "../../../lib/servers/auth/jwt_tokens.ts";
 import { RemoteKeys } from "../../../lib/servers/auth/remote_keys.ts";
+import { secondsLater } from "../../support/clock.ts";
 import { until } from "../../support/deadline.ts";
-import { replaceMethod } from "../../support/replace.ts";
+import { skipTime, steppedClock } from "../../support/turns.ts";
 import { AUDIENCE, formatKeySet, ISSUER, Provider, serveKeys } from "./identity_provider.ts";
 
-/** Sets both clocks of this process forward, until the end of the block. */
+/** Advances the monotonic clocks, and the date until the end of the block. */
 function skipHours(hours: number): Disposable {
-  const [dateNow, realNow] = [Date.now, realTime.now];
-  Date.now = () => dateNow() + hours * 3_600_000;
-  realTime.now = () => realNow() + hours * 3_600_000;
-  return { [Symbol.dispose]: () => void ([Date.now, realTime.now] = [dateNow, realNow]) };
+  skipTime(hours * 3_600_000);
+  return secondsLater(hours * 3600);
 }
 
 Deno.test("a token with a wrong claim or signature is refused, and the caller gets the reason", async () => {
@@ -119,11 +117,10 @@ Deno.test("a token that was accepted expires with its claim exp", async () => {
 
 Deno.test("the first tokens of a new key at a URL are accepted, with one request", async () => {
   await using site = await serveKeys();
-  let now = realTime.now();
-  using _ = replaceMethod(realTime, "now", () => now);
+  using _clock = steppedClock(0);
   assert(await site.tokens.authenticate(await site.provider.token()));
   // Fetches have a pause of a second between them. The tokens wait for its end.
-  now += 999;
+  skipTime(999);
   const next = await Provider.make("2");
   site.answer = formatKeySet(site.provider, next);
   const tokens = [await next.token(), await next.token(), await (await Provider.make("3")).token()];
@@ -142,29 +139,32 @@ Deno.test("a token that was accepted is refused once the provider has withdrawn 
 
 Deno.test("known keys stay in use for a day while their URL is down", async () => {
   await using site = await serveKeys();
-  for (const hours of [0, 1, 23]) {
-    using _ = skipHours(hours);
+  using dates = new DisposableStack();
+  for (const hours of [0, 1, 22]) {
+    dates.use(skipHours(hours));
     assert(await site.tokens.authenticate(await site.provider.token()));
     site.answer = "back soon";
   }
   const unavailable = { code: "unavailable", message: /the hub cannot read the keys; retry later$/ };
   await assert.rejects(site.tokens.authenticate(await (await Provider.make("2")).token()), unavailable);
-  using _ = skipHours(25);
+  dates.use(skipHours(2));
   await assert.rejects(site.tokens.authenticate(await site.provider.token()), unavailable);
 });
 
 Deno.test("keys that were read again after an outage are as fresh as the first ones", async () => {
   await using site = await serveKeys();
   const keys = site.answer;
-  const check = async (hours: number, answer: string) => {
-    using _ = skipHours(hours);
+  using dates = new DisposableStack();
+  const checkAfter = async (hours: number, answer: string) => {
+    dates.use(skipHours(hours));
     site.answer = answer;
     return (await site.tokens.authenticate(await site.provider.token()))?.name;
   };
-  assert.deepEqual([await check(0, keys), await check(20, keys), await check(30, "back soon")], ["ann", "ann", "ann"]);
+  const names = [await checkAfter(0, keys), await checkAfter(20, keys), await checkAfter(10, "back soon")];
+  assert.deepEqual(names, ["ann", "ann", "ann"]);
   // The day is over, so this token waits for the keys.
-  assert.equal(await check(45, keys), "ann");
-  assert.equal(await check(46, formatKeySet()), undefined);
+  assert.equal(await checkAfter(15, keys), "ann");
+  assert.equal(await checkAfter(1, formatKeySet()), undefined);
 });
 
 Deno.test("keys that are marked stale stay in use during an outage, and a withdrawn one ends with it", async () => {
@@ -189,14 +189,10 @@ Deno.test("if a provider has no keys, a hub asks it again only after a pause, ev
   const keys = new RemoteKeys(`http://127.0.0.1:${server.addr.port}/keys`);
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
   const invented = await (await Provider.make("1")).token();
-  const { now } = realTime;
-  try {
-    for (const time of [0, 1000]) {
-      realTime.now = () => time;
-      for (let i = 0; i < 10; i++) await assert.rejects(tokens.authenticate(invented), { name: "BusError" });
-    }
-  } finally {
-    realTime.now = now;
+  using _clock = steppedClock(0);
+  for (const pauseMs of [0, 1000]) {
+    skipTime(pauseMs);
+    for (let i = 0; i < 10; i++) await assert.rejects(tokens.authenticate(invented), { name: "BusError" });
   }
   assert.equal(requests, 2);
 });

@@ -2,11 +2,9 @@
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import type { BatchEvent } from "../../../lib/core/bus/bus.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import type { Visitor } from "../../../lib/servers/auth/visitor.ts";
 import { Access, ClientLimiter, type ClientLimiterOptions } from "../../../lib/servers/hub/mod.ts";
-import { replaceMethod } from "../../support/replace.ts";
-import { skipTime } from "../../support/turns.ts";
+import { skipTime, steppedClock } from "../../support/turns.ts";
 import { createVisitor } from "./visitors.ts";
 
 const OVERLOADED = { code: "overloaded" };
@@ -82,11 +80,10 @@ Deno.test("a connection that ends frees one place, however often it reports that
 for (const [rate, events, bytes] of [["events", 2, 0], ["bytes", 0, 2]] as const) {
   Deno.test(`the rate of ${rate} allows a burst of five seconds after any pause, and counts no refusal`, async () => {
     await using users = limitUsers({ [rate]: 2 });
-    let now = Math.ceil(realTime.now());
-    using _clock = replaceMethod(realTime, "now", () => now);
+    using _clock = steppedClock(0);
     const passed = [];
     for (const pauseMs of [0, 999, 1, 2000, 3_600_000]) {
-      now += pauseMs;
+      skipTime(pauseMs);
       const results = await Promise.allSettled(
         Array.from({ length: 10 }, () => Promise.try(() => users.connect("ann").chargeRate(events, bytes))),
       );

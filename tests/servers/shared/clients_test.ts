@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../../mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import { realTime } from "../../../lib/platform/time/clock.ts";
 import { type ConnectionStatus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
@@ -12,6 +11,7 @@ import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { skipTime } from "../../support/turns.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { PacketClient } from "../mqtt/packet_client.ts";
 
@@ -104,8 +104,7 @@ Deno.test("a client that connects for each event or poll has one line, until ten
     ["mqtt-1:porch", false, 10],
     ["mqtt-3:garden", false, 5],
   ]);
-  const { now } = realTime;
-  using _later = replaceMethod(realTime, "now", () => now() + 10_000);
+  skipTime(10_000);
   assert.deepEqual(await servers.list(), []);
 });
 
@@ -128,12 +127,10 @@ Deno.test("a client stays in the list with its total while the bus refuses its e
   await post(`${servers.hub}/pub/color`, "red");
   const refuse = (events: readonly unknown[]) => Promise.resolve(events.map(() => new Error("no space left")));
   using _full = replaceMethod(servers.bus.raw, "publishBatch", refuse);
-  const { now } = realTime;
-  let laterMs = 6000;
-  using _later = replaceMethod(realTime, "now", () => now() + laterMs);
+  skipTime(6000);
   using _log = captureConsole("error");
   await post(`${servers.hub}/pub/color`, "green");
-  laterMs = 12_000;
+  skipTime(6000);
   assert.deepEqual((await servers.list()).map(({ id, publishedBytes }) => [id, publishedBytes]), [["http-1", 3]]);
 });
 

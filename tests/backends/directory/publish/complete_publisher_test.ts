@@ -159,8 +159,8 @@ Deno.test("a copy waits for a process that holds the lock of its file, however o
   const { path } = directory;
   using file = startOtherCopy(path);
   file.lockSync(true);
-  const [now, { tryLockSync }] = [realTime.now(), Deno.FsFile.prototype];
-  using _clock = replaceMethod(realTime, "now", () => now);
+  const { tryLockSync } = Deno.FsFile.prototype;
+  using _clock = steppedClock(0);
   let checks = 0;
   using _locks = replaceMethod(Deno.FsFile.prototype, "tryLockSync", function (this: Deno.FsFile, exclusive) {
     if (++checks === 3) Deno.renameSync(`${path}/tmp/${copyId}`, `${path}/events/${copyId}`);

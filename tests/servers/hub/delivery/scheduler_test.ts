@@ -9,6 +9,7 @@ import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/s
 import { until } from "../../../support/deadline.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
+// Needs its own isolate, since the clock stays replaced.
 let now = 1000;
 realTime.now = () => now;
 
