@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { NinepClient } from "../../../../lib/backends/ninep/client.ts";
 import { EventLineError, parseEventLine } from "../../../../lib/core/bus/publish/json_line.ts";
+import { TEXT_MARK } from "../../../../lib/core/event/event.ts";
 import { decodeEnvelopeContent, EnvelopeError, parseEnvelope } from "../../../../lib/protocols/hub/envelope.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
@@ -248,4 +249,76 @@ Deno.test("the line of a retrying job is published at once", async () => {
   for (const name of ["pub --json", "pub.json", "batch"] as const) {
     assert.deepEqual(await scene.observe(scene.publishers[name], job), published(), name);
   }
+});
+
+/** Returns the event of a line with some fields, without its topic. */
+function parseFields(fields: Fields) {
+  const { topic: _, ...event } = parseEventLine(JSON.stringify({ topic: "a", payload: 1, ...fields }));
+  return event;
+}
+
+Deno.test("a line takes its original_time when it also has a time", () => {
+  const { time } = parseFields({ time: "2020-01-01T00:00Z", original_time: "2019-01-01T00:00Z" });
+  assert.equal(time, "2019-01-01T00:00:00.000000000Z");
+});
+
+Deno.test("a line sets only the options of its fields", () => {
+  const [via, quota] = [["0".repeat(32)], { user: "ann", limit: 5 }];
+  for (
+    const [fields, options] of [
+      [{ key: "k", key_for: "365d", key_quota: quota }, { key: "k", keyForMs: 365 * 86_400_000, keyQuota: quota }],
+      [{ producer: { id: "p", sequence: 0, oldest: 0 } }, {
+        producer: { id: "p", sequence: 0, oldest: 0, firstSentAt: undefined },
+      }],
+      [{ due: "2099-01-05T14:00+01:00" }, { due: "2099-01-05T13:00:00.000000000Z" }],
+      [{ cron: "0 3 * * *", tz: "Europe/Berlin" }, { cron: "0 3 * * *", timeZone: "Europe/Berlin" }],
+      [{ original_time: "2019-01-01T00:00Z" }, { time: "2019-01-01T00:00:00.000000000Z" }],
+      [{ ttl_ms: 0 }, { ttlMs: 0 }],
+      [{ copy: true, via }, { copy: true, via }],
+      [{ copy: "false", retain: "false", producer: "an application", constructor: 1 }, {}],
+    ] as Fields[][]
+  ) assert.deepEqual(parseFields(fields), { payload: "1", ...options });
+});
+
+Deno.test("a line's priority and retain replace their own headers and keep the others", () => {
+  const { headers } = parseFields({ headers: { lang: "en", "job-priority": "7" }, priority: 0, retain: true });
+  assert.deepEqual(headers, { lang: "en", "job-priority": "0", retain: "true" });
+});
+
+Deno.test("a line's payload is its payload_base64, else its payload_text, else its payload", () => {
+  assert.deepEqual(parseFields({ payload_base64: "AQI=", payload_text: "red" }), { payload: Uint8Array.of(1, 2) });
+  assert.deepEqual(parseFields({ payload_base64: "", payload_text: "red" }), { payload: new Uint8Array() });
+  assert.deepEqual(parseFields({ payload_text: "" }), { payload: "" });
+  assert.deepEqual(parseFields({ payload: null }), { payload: "null" });
+});
+
+Deno.test("a line's payload is marked as a text when it is a string that looks like JSON", () => {
+  const { payload, headers } = parseFields({ payload: "1.10", headers: { lang: "en" } });
+  assert.deepEqual([payload, headers], ["1.10", { lang: "en", "content-type": TEXT_MARK }]);
+});
+
+Deno.test("a line is refused with the field's name and the reason when a field is wrong", () => {
+  for (
+    const [fields, message] of [
+      [{ ttl: "1h", ttl_ms: 0 }, /^ttl_ms does not go with ttl; /],
+      [{ ttl: null }, /^ttl takes .*, not null: leave the field out$/],
+      [{ ttl_ms: -1 }, /^ttl_ms takes a number of milliseconds, not -1$/],
+      [{ ttl_ms: "1e999" }, /^ttl_ms takes /],
+      [{ key_for: "366d" }, /^key_for takes .* 365 days, not "366d"$/],
+      [{ cron: 5 }, /^cron takes a text /],
+      [{ priority: [5] }, /^priority takes an integer /],
+      [{ retain: "untrue" }, /^retain takes true or false, /],
+      [{ time: "10m" }, /^time takes a time /],
+      [{ via: ["here"] }, /^via takes a list of identities /],
+      [{ headers: ["a"] }, /^headers takes an object /],
+      [{ headers: { a: 1 } }, /^headers are invalid: /],
+      [{ due: "x".repeat(101) }, /, not "x{100}"$/],
+      [{ tz: ["x".repeat(101)] }, /, not \["x{100}$/],
+      [{ expires_at: 1 }, /^expires_at is unknown; write ttl, /],
+      [{ "Time-To-Live-Seconds": 1 }, /^Time-To-Live-Seconds is unknown; write ttl, /],
+      [{ payload: undefined }, /^payload is missing; /],
+      [{ payload_text: 5 }, /^payload_text takes a text /],
+      [{ payload_base64: "!" }, /^payload_base64 is not base64$/],
+    ] as const
+  ) assert.throws(() => parseFields(fields), { name: "EventLineError", message }, JSON.stringify(fields));
 });
