@@ -1,6 +1,11 @@
-/** Workers that take their jobs in batches: on a bus, and through a hub. */
+/** Workers that take their jobs in batches: on a bus, through a hub, and with a group that the test controls. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
+import { BatchCollector, type BatchLimits, checkBatchLimits } from "../../../lib/core/work/batch_collector.ts";
+import type { RawJob } from "../../../lib/core/work/job.ts";
+import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
+import { MAX_TIMER_MS, programTime } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import type { BatchWorkOptions, Job, OpenedBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -165,4 +170,160 @@ test("without retries, a job that asks for one is dead", async (bus) => {
   await publishNumbers(bus, 2);
   const { calls, dead } = await drain(bus, { retries: 0 }, (jobs) => Promise.all(jobs.map((job) => job.retry())));
   assert.deepEqual([calls, dead], [[[0, 1]], 2]);
+});
+
+Deno.test("the limits of batches are valid when a worker would hold exactly 10000 jobs", () => {
+  checkBatchLimits("g", { size: 10_000 });
+  assert.throws(() => checkBatchLimits("g", { size: 10_001 }), { code: "invalid" });
+});
+
+const MIB = 2 ** 20;
+
+/** Starts a collector with one free slot. The test hands out its jobs, and ends its waits. */
+function startCollector(limits: BatchLimits) {
+  const jobs = new WorkerJobs({ async join() {}, onDemand() {}, async leave() {} }, { proxy: true });
+  const closing = new AbortController();
+  /** The collector's calls of its worker. A batch is the ids of its jobs, which are single letters. */
+  const calls: string[] = [];
+  const waits = new Set<{ end(): void; ms: number }>();
+  const timers = replaceMethod(programTime, "startTimeout", (callback, ms) => {
+    const wait = { end: () => (waits.delete(wait), callback()), ms };
+    waits.add(wait);
+    return () => void waits.delete(wait);
+  });
+  const collector = new BatchCollector(jobs, limits, {
+    closing: closing.signal,
+    onBatch: (batch) => calls.push(batch.map(({ id }) => id).join("")),
+    onSurplus: ({ id }) => calls.push(`surplus ${id}`),
+    onEnd: () => calls.push("end"),
+    onError: (error) => calls.push(`error ${error}`),
+  });
+  collector.addSlot();
+  /** Hands out a job for each letter, all at once, and lets the collector react. */
+  async function deliver(ids: string, { bytes = 1, attempt = 1 } = {}) {
+    assert(jobs.demand >= ids.length, `the collector asks for ${jobs.demand} jobs, too few for ${ids}`);
+    for (const id of ids) jobs.deliver({ id, attempt, payload: { length: bytes } } as RawJob);
+    await setImmediate();
+  }
+  const endWait = () => [...waits][0].end();
+  return { ...timers, collector, jobs, closing, calls, waits, deliver, endWait };
+}
+
+Deno.test("a collector times one wait from the first job: its option, or a second by default", async () => {
+  for (const [waitMs, expected] of [[undefined, 1000], [0, 0], [Infinity, MAX_TIMER_MS]]) {
+    using scene = startCollector({ size: 9, waitMs });
+    await scene.deliver("a");
+    const [first] = scene.waits;
+    await scene.deliver("b");
+    assert.deepEqual([first.ms, [...scene.waits], scene.calls], [expected, [first], []]);
+    scene.endWait();
+    assert.deepEqual(scene.calls, ["ab"]);
+  }
+});
+
+Deno.test("a collector begins a new wait for each batch", async () => {
+  using scene = startCollector({ size: 2 });
+  scene.collector.addSlot();
+  for (const id of "abc") await scene.deliver(id);
+  scene.endWait();
+  scene.collector.addSlot();
+  await scene.deliver("d");
+  assert.deepEqual([scene.calls, scene.waits.size], [["ab", "c"], 1]);
+});
+
+Deno.test("a collector ends a batch at exactly 10 MiB", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a", { bytes: 5 * MIB });
+  await scene.deliver("b", { bytes: 5 * MIB });
+  scene.collector.addSlot();
+  await scene.deliver("c");
+  assert.deepEqual(scene.calls, ["ab"]);
+});
+
+Deno.test("a collector keeps the wait of the jobs that a full batch leaves behind", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a", { bytes: 0 });
+  const [wait] = scene.waits;
+  await scene.deliver("bc", { bytes: 10 * MIB });
+  assert.deepEqual([scene.calls, [...scene.waits]], [["ab"], [wait]]);
+});
+
+Deno.test("a collector doubles its demand up to 128 jobs while they join a batch", async () => {
+  using scene = startCollector({ size: 400 });
+  const demands = [];
+  while (scene.jobs.demand > 0) {
+    demands.push(scene.jobs.demand);
+    await scene.deliver("a".repeat(scene.jobs.demand));
+  }
+  assert.deepEqual(demands, [1, 2, 4, 8, 16, 32, 64, 128, 128, 17]);
+});
+
+Deno.test("a collector asks for only as many jobs as fit when they are as large as the latest ones", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a", { bytes: 4 * MIB });
+  await scene.deliver("bc");
+  assert.equal(scene.jobs.demand, 2);
+  scene.endWait();
+  scene.collector.addSlot();
+  assert.equal(scene.jobs.demand, 3);
+  await scene.deliver("d");
+  scene.endWait();
+  scene.collector.addSlot();
+  assert.equal(scene.jobs.demand, 5);
+});
+
+Deno.test("a collector gives back a retry when no slot is free, and then asks for one job at a time", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a");
+  await scene.deliver("bc", { attempt: 2 });
+  scene.collector.addSlot();
+  assert.deepEqual([scene.calls, scene.jobs.demand], [["b", "surplus c"], 1]);
+});
+
+Deno.test("a collector begins a partial batch early only during a drain, when no further job is ready", async () => {
+  using scene = startCollector({ size: 9 });
+  const endDrain = scene.collector.beginDrain();
+  await scene.deliver("a");
+  endDrain();
+  scene.jobs.markIdle();
+  await setImmediate();
+  assert.deepEqual(scene.calls, []);
+  scene.collector.beginDrain();
+  await setImmediate();
+  assert.deepEqual(scene.calls, ["a"]);
+});
+
+Deno.test("a collector in a drain waits for a job that the group has already handed out", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a");
+  scene.collector.beginDrain();
+  const delivery = scene.deliver("b");
+  scene.jobs.markIdle();
+  await delivery;
+  assert.deepEqual(scene.calls, ["ab"]);
+});
+
+Deno.test("a collector passes on each job at once and asks for no more when its worker closes", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.deliver("a");
+  scene.collector.addSlot();
+  const delivery = scene.deliver("b");
+  scene.closing.abort();
+  assert.deepEqual([scene.calls, scene.jobs.demand], [["a"], 0]);
+  await Promise.resolve();
+  assert.deepEqual([scene.calls, scene.waits.size], [["a", "b"], 0]);
+  await delivery;
+});
+
+Deno.test("a collector reports the end of its jobs when the worker is cancelled", async () => {
+  using scene = startCollector({ size: 9 });
+  await scene.jobs.return();
+  assert.deepEqual(scene.calls, ["end"]);
+});
+
+Deno.test("a collector reports the error when its group fails", async () => {
+  using scene = startCollector({ size: 9 });
+  scene.jobs.fail("no disk");
+  await setImmediate();
+  assert.deepEqual(scene.calls, ["error no disk"]);
 });
