@@ -30,7 +30,7 @@
  *
  * The last two modules, `bus.raw`, Redis streams, Iroh, ntfy and presence are outside semantic versioning.
  *
- * Servers are Deno 2.9, Node 26, Bun 1.5 and later releases; Node and Bun install the package from npm.
+ * Servers are Deno 2.9.10, Node 26, Bun 1.5 and later releases; Node and Bun install the package from npm.
  * Anywhere adds browsers. In Deno, a directory needs the permission to read and to write it, and a SQLite bus needs
  * both for its directory. TCP and a hub need the network. A socket in the file system needs the permissions to read, to
  * write and to use the network.

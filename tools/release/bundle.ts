@@ -95,6 +95,7 @@ function writeOutputFiles(directory: string, files: readonly OutputFile[]): void
  * Restricts imports to the modules that a bundle has now.
  *
  * WORKAROUND(Deno 2.9.6): Otherwise `import()` in an executable reads any file of the disk, whatever the permissions.
+ * Deno 2.9.8 checks the permission to read for each file that is not embedded, but the main thread has that permission.
  * It does not suffice to allow the bundle's directory: an executable looks for a missing module in `/tmp`, where any
  * user can put one.
  */

@@ -3,8 +3,8 @@
  * stays free, and so do the commands that it starts.
  *
  * A server needs that on a bus that other users can change. WORKAROUND(Deno 2.9.6): In an executable, each server needs
- * it for as long as Deno checks no permission when it loads a module there. `registerHooks` can name any file as a
- * module.
+ * it, since Deno checks no permission when it loads a module there, and `registerHooks` can name any file as a module.
+ * Deno 2.9.8 adds that check. This case can go once the tests of the sandbox pass without it on a newer executable.
  *
  * @module
  */

@@ -46,7 +46,8 @@ export function parseJson(text: string): unknown {
   const { rawJSON } = JSON as { rawJSON?(text: string): unknown };
   if (rawJSON === undefined || canRoundTripNumbers(text)) return plain;
   return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
-    // WORKAROUND(Deno 2.9.6): V8 15.0 can misread a name that has an escape. The field then has no source.
+    // WORKAROUND(Deno 2.9.6): V8 15.0 can misread a name that has an escape. The field then has no source. Deno 2.9.10
+    // reads it right.
     const source = typeof value === "number" ? context?.source : undefined;
     return source === undefined || source === String(value) ? value : rawJSON(source);
   });

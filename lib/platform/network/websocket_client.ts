@@ -3,7 +3,7 @@
  * faults:
  *
  * - It leaves Nagle's algorithm on, and writes the header and the body of a frame over 1 KB apart. The body then waits
- *   40 ms for the server's delayed ACK.
+ *   40 ms for the server's delayed ACK. Deno 2.9.10 has mended that.
  * - For `ws:` it asks a proxy for no tunnel, and proxies remove the header `Upgrade` from a usual request.
  *
  * @module

@@ -64,3 +64,12 @@ Deno.test("a built-in object inside a value arrives with only its enumerable pro
 Deno.test("a bigint never arrives", async () => {
   await assert.rejects(assertArrives<bigint[], never[]>([1n], []), TypeError);
 });
+
+Deno.test("a name with an escape arrives as written after an event with another such name", async () => {
+  await using bus = await openBus("mem:");
+  await using events = bus.subscribe("sample");
+  for (const [json, name] of [[String.raw`{"n":1,"\\":1}`, "\\"], [String.raw`{"n":1,"\u20ac":1}`, "€"]]) {
+    await bus.raw.publish("sample", json);
+    assert.deepEqual((await events.next()).value?.detail, { n: 1, [name]: 1 });
+  }
+});

@@ -7,7 +7,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the words before a command that has these certificates, and only the given settings of Deno. */
 function trust(file: string, ...variables: string[]): string[] {
-  return ["env", "-u", "DENO_TLS_CA_STORE", `SSL_CERT_FILE=${file}`, ...variables];
+  return ["env", "-u", "DENO_TLS_CA_STORE", "-u", "SSL_CERT_DIR", `SSL_CERT_FILE=${file}`, ...variables];
 }
 
 async function startHub() {
