@@ -1,23 +1,27 @@
 /**
- * Runs the short command lines of a test in one process, since a start costs far more than most of them.
+ * Runs the short command lines of all tests of an isolate in one process, since a start costs far more than most of them.
  *
  * That process keeps its permissions, and its standard streams are in memory. So a test of permissions, signals, pipes
  * or concurrency uses `ollie.ts`. With $OLLIE, each command line starts that executable.
  */
+import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
+import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
 import { PERMISSIONS, UNSTABLE_FLAGS } from "../../tools/release/program.ts";
-import { type Ended, IS_COMPILED, ollie, Running, type RunOptions } from "./ollie.ts";
+import { within } from "./deadline.ts";
+import { type Ended, IS_COMPILED, ollie, type RunOptions } from "./ollie.ts";
 import type { Call, CallResult } from "./shared_process_main.ts";
 
 const MAIN = fileURLToPath(new URL("shared_process_main.ts", import.meta.url));
 
+const NEWLINE = 0x0a;
+
 /** Subcommands that start threads or programs, which write to the real standard streams. */
-const UNSHARED_SUBCOMMANDS = ["hub", "serve9p", "work", "doctor"];
+const UNSHARED_SUBCOMMANDS = ["hub", "serve9p", "work"];
 
-let shared: Running | undefined;
+/** Deno would count a process that a test starts as that test's leak. This one exits at the end of its input. */
+let shared = IS_COMPILED ? undefined : startProcess();
 let lastCall: Promise<unknown> = Promise.resolve();
-
-Deno.test.afterEach(stopProcess);
 
 /** Runs a command line as {@linkcode ollie} does, but in the shared process where possible, after earlier calls. */
 export function callOllie(args: readonly string[], options: Omit<RunOptions, "under"> = {}): Promise<Ended> {
@@ -27,25 +31,40 @@ export function callOllie(args: readonly string[], options: Omit<RunOptions, "un
   if (IS_COMPILED || isUnshared || args.includes("--cursor") || "TZ" in env) return ollie(args, options);
   const input = typeof stdin === "string" ? new TextEncoder().encode(stdin) : stdin;
   const ended = lastCall.then(() => sendCall({ args, env, cwd, stdin: input.toBase64() }));
-  lastCall = ended.catch(stopProcess);
+  lastCall = ended.catch(replaceProcess);
   return ended;
 }
 
-async function sendCall(call: Call): Promise<Ended> {
+function startProcess() {
   // With the C library, each `ollie sub` would leave a thread that polls the real standard output.
   const permissions = PERMISSIONS.filter((flag) => flag !== "--allow-ffi");
-  shared ??= new Running([Deno.execPath(), "run", "--quiet", "--no-config", ...permissions, ...UNSTABLE_FLAGS, MAIN]);
-  await shared.write(`${JSON.stringify(call)}\n`);
-  const line = await shared.stdout.next();
-  if (line === undefined) {
-    throw new Error(`ollie ${call.args.join(" ")} crashed: ${(await shared.stderr.rest()).join("\n")}`);
-  }
-  const { code, stdout, stderr }: CallResult = JSON.parse(line);
-  const bytes = Uint8Array.fromBase64(stdout);
-  return { code, stdout: new TextDecoder().decode(bytes), stderr, bytes };
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["run", "--quiet", "--no-config", ...permissions, ...UNSTABLE_FLAGS, MAIN],
+    env: { NO_COLOR: "1" },
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+  child.unref();
+  return { child, input: child.stdin.getWriter(), output: child.stdout.getReader() };
 }
 
-async function stopProcess(): Promise<void> {
-  await shared?.[Symbol.asyncDispose]();
-  shared = undefined;
+/** Keeps a crash or a hang from failing the later tests. */
+async function replaceProcess(): Promise<void> {
+  const child = shared?.child;
+  shared = startProcess();
+  await Promise.try(() => child?.kill("SIGKILL")).catch(() => {});
+}
+
+async function sendCall(call: Call): Promise<Ended> {
+  assert(shared !== undefined);
+  const commandLine = `ollie ${call.args.join(" ")}`;
+  await shared.input.write(new TextEncoder().encode(`${JSON.stringify(call)}\n`));
+  const chunks: Uint8Array[] = [];
+  while (chunks.at(-1)?.at(-1) !== NEWLINE) {
+    const { value } = await within(shared.output.read(), `the end of ${commandLine}`);
+    chunks.push(value ?? assert.fail(`${commandLine} crashed; its error is on the suite's standard error`));
+  }
+  const { code, stdout, stderr }: CallResult = JSON.parse(new TextDecoder().decode(concatBytes(chunks)));
+  const bytes = Uint8Array.fromBase64(stdout);
+  return { code, stdout: new TextDecoder().decode(bytes), stderr, bytes };
 }

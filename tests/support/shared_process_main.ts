@@ -1,4 +1,5 @@
 /** The program behind `shared_process.ts`. It reads a call from each line of JSON, and prints the result as another. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
 
 /** A command line with its surroundings. */
@@ -24,6 +25,10 @@ const inheritedEnv = { ...Deno.env };
 // The next command line needs the permissions that this one would drop.
 Deno.permissions.revokeSync = (descriptor) => Deno.permissions.querySync(descriptor);
 
+/** A command leaves its bus open. What that reports later must not reach the test of another command. */
+const standardError = new AsyncLocalStorage<(line: string) => void>();
+console.error = console.warn = (line) => standardError.getStore()?.(line);
+
 async function runCall({ args, env, cwd, stdin }: Call): Promise<CallResult> {
   let input = Uint8Array.fromBase64(stdin);
   const output: Uint8Array[] = [];
@@ -42,8 +47,7 @@ async function runCall({ args, env, cwd, stdin }: Call): Promise<CallResult> {
     return bytes.length;
   };
   Deno.stdout.write = (bytes) => Promise.resolve(Deno.stdout.writeSync(bytes));
-  console.error = console.warn = (line) => stderr += `${line}\n`;
-  const code = await main(args);
+  const code = await standardError.run((line) => stderr += `${line}\n`, () => main(args));
   return { code, stdout: concatBytes(output).toBase64(), stderr };
 }
 

@@ -20,7 +20,7 @@ Deno.test("ollie pub publishes its standard input as one event and prints nothin
 
 Deno.test("ollie pub uses the topic event by default", async () => {
   using directory = temporaryDirectory();
-  await ollie(["pub", directory.path], { stdin: "1" });
+  await callOllie(["pub", directory.path], { stdin: "1" });
   assert.deepEqual(readEvents(directory.path), [{ topic: "event", payload: "1" }]);
 });
 
@@ -81,8 +81,8 @@ Deno.test("--lines accepts lines of any length and any bytes", async () => {
   const long = "x".repeat(200_000);
   const input = new TextEncoder().encode(`a\r\n${long}\nb\n\n`);
   input[0] = 0xff;
-  await ollie(["pub", "-l", bus], { stdin: input });
-  const { bytes } = await ollie(["sub", "-0", "-c4", bus]);
+  await callOllie(["pub", "-l", bus], { stdin: input });
+  const { bytes } = await callOllie(["sub", "-0", "-c4", bus]);
   const expected = new TextEncoder().encode(`a\0${long}\0b\0\0`);
   expected[0] = 0xff;
   assert.deepEqual(bytes, expected);
@@ -155,7 +155,7 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
 Deno.test("ollie pub fails before it publishes an event that it cannot sync", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;
-  await ollie(["pub", "-d", "1", bus]);
+  await callOllie(["pub", "-d", "1", bus]);
   // The directory may be written to, but not opened to be synced.
   Deno.chmodSync(`${bus}/events`, 0o311);
   const { code, stderr } = await ollie(["pub", "-d", "2", bus], { under: AS_OTHERS });
@@ -175,7 +175,7 @@ Deno.test("--header adds headers, and --key publishes once", async () => {
   assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]).sort(), [[0, ""], [0, notice], [0, notice]]);
   assert.equal(new Set(ids.map(({ stdout }) => stdout)).size, 1);
   assert.equal(readEvents(bus).length, 1);
-  const { headers } = JSON.parse((await ollie(["sub", "-f", "json", bus])).stdout);
+  const { headers } = JSON.parse((await callOllie(["sub", "-f", "json", bus])).stdout);
   assert.deepEqual(headers, { "content-type": "text/plain; charset=utf-8", a: "b=c" });
 });
 
@@ -183,13 +183,13 @@ Deno.test("ollie pub --json names the first duplicate and counts all, or names e
   using directory = temporaryDirectory();
   const bus = directory.path;
   const toLines = (...keys: string[]) => keys.map((key) => `{"topic":"row","payload":1,"key":"${key}"}\n`).join("");
-  const ids = (await ollie(["pub", "--json", "-v", bus], { stdin: toLines("a", "b") })).stdout.split("\n");
+  const ids = (await callOllie(["pub", "--json", "-v", bus], { stdin: toLines("a", "b") })).stdout.split("\n");
   const notice = (line: number, id: string) =>
     `ollie pub: line ${line}: not published again: ${id} has the same topic and key\n`;
-  const plain = await ollie(["pub", "--json", bus], { stdin: toLines("c", "a", "b") });
+  const plain = await callOllie(["pub", "--json", bus], { stdin: toLines("c", "a", "b") });
   const total = "ollie pub: not published again: 2 lines in all; --verbose names each\n";
   assert.deepEqual([plain.code, plain.stderr], [0, notice(2, ids[0]) + total]);
-  const verbose = await ollie(["pub", "--json", "-v", bus], { stdin: toLines("d", "a", "b") });
+  const verbose = await callOllie(["pub", "--json", "-v", bus], { stdin: toLines("d", "a", "b") });
   assert.deepEqual([verbose.code, verbose.stderr], [0, notice(2, ids[0]) + notice(3, ids[1])]);
   assert.equal(readEvents(bus).length, 4);
 });

@@ -10,7 +10,7 @@ Deno.test("ollie sub prints the first stored or live event and exits", async () 
   using directory = temporaryDirectory();
   const { bus } = await createBus(directory.path, COLORS);
   assert.deepEqual((await ollie(["sub", directory.path])).stdout, "red\n");
-  assert.deepEqual((await ollie(["sub", "-H", "-e", "number", directory.path])).stdout, "one\n");
+  assert.deepEqual((await callOllie(["sub", "-H", "-e", "number", directory.path])).stdout, "one\n");
   await using sub = await Running.sub("-n", directory.path);
   await bus.publish("color", "new\n");
   assert.equal(await sub.stdout.next(), "new");
@@ -66,7 +66,7 @@ Deno.test("-f text prints an event on one line, also if its payload has several,
 Deno.test("--verbose prints the ids on standard error", async () => {
   using directory = temporaryDirectory();
   const { ids } = await createBus(directory.path, COLORS);
-  const { stdout, stderr } = await ollie(["sub", "-v", "-c2", directory.path]);
+  const { stdout, stderr } = await callOllie(["sub", "-v", "-c2", directory.path]);
   assert.equal(stdout, "red\none\n");
   assert.equal(stderr, `ollie sub: subscribed to ${directory.path}\n${ids[0]}\n${ids[1]}\n`);
 });
@@ -127,7 +127,7 @@ Deno.test("ollie sub reports an unreadable event, prints the next one, and exits
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS.slice(0, 1));
   Deno.symlinkSync("/nowhere", `${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_n`);
-  const { code, stdout, stderr } = await ollie(["sub", directory.path]);
+  const { code, stdout, stderr } = await callOllie(["sub", directory.path]);
   assert.deepEqual([code, stdout], [1, "red\n"]);
   assert.match(stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\n$/);
 });

@@ -28,7 +28,7 @@ Deno.test("each mem: bus has an identity of its own, and a directory keeps its i
 Deno.test("concurrent callers receive the same new identity", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from "${import.meta.resolve("../../../lib/backends/mod.ts")}";
+    import { DirectoryBus } from "${import.meta.resolve("../../../lib/backends/directory/directory_bus.ts")}";
     await Deno.stdin.read(new Uint8Array(1));
     console.log(await new DirectoryBus(Deno.args[0]).identity());`;
   const file = `${directory.path}/program.ts`;
