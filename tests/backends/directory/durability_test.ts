@@ -1,5 +1,6 @@
 /** The model of durability on a directory. */
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { chooseCases } from "../../support/slow_cases.ts";
 import { exists } from "../../support/temporary.ts";
 import { checkDurability } from "../store/durability_model.ts";
 
@@ -11,5 +12,5 @@ Deno.test("a directory stores each event once, and syncs it on request before it
       exists(`${path}/events/${id}`) &&
       ["events", "headers"].every((part) => disk.hasSyncedFile(`${path}/${part}/${id}`)),
     isReceiptSynced: (disk, id) => disk.hasSyncedReceipt(id),
-  }, 10);
+  }, chooseCases({ quick: 5, slow: 10 }));
 });

@@ -4,7 +4,7 @@ import type { RawBus } from "../../../lib/backends/mod.ts";
 import { ACCESSES, connectThrough } from "../../../lib/conformance/backend.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { takeTexts } from "../../support/reading.ts";
-import { testOnLocalStores as test } from "./local_store.ts";
+import { testWithManyEvents as test } from "./local_store.ts";
 
 /** Publishes events that are too large for a subscription to load ahead. */
 async function publish(bus: RawBus, ...words: string[]): Promise<void> {

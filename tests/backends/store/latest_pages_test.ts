@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { RawBus } from "../../../lib/backends/mod.ts";
 import { REJECT_ON_LOSS } from "../../../lib/core/bus/subscription/subscription.ts";
 import { GapError } from "../../../mod.ts";
-import { testOnLocalStores as test } from "./local_store.ts";
+import { testWithManyEvents as test } from "./local_store.ts";
 
 const TOPICS = Array.from({ length: 600 }, (_, i) => `n.${i}`);
 

@@ -6,6 +6,7 @@ import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { callOllie } from "../../support/shared_process.ts";
+import { chooseCases } from "../../support/slow_cases.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter } from "../../support/turns.ts";
 
@@ -32,7 +33,7 @@ function publishMany(bus: RawBus, length: number, toTopic: (n: number) => string
   return bus.publishBatch(Array.from({ length }, (_, n) => ({ topic: toTopic(n), payload: "x" })));
 }
 
-for (const scheme of ["sqlite", "dir"]) {
+for (const scheme of chooseCases({ quick: ["sqlite"], slow: ["dir"] })) {
   Deno.test(`requests to a ${scheme}: bus with many topics read few rows`, async (t) => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`${scheme}:${directory.path}/bus`, { sync: false });

@@ -10,10 +10,14 @@ import { runSteps } from "../../../lib/conformance/model/driver.ts";
 import * as fc from "../../../lib/conformance/model/fast_check.ts";
 import { chooseRuns } from "../../../lib/conformance/model/property.ts";
 import { generatePlan, pickRarely, type Step, weighStep } from "../../../lib/conformance/model/steps.ts";
+import { chooseCases } from "../../support/slow_cases.ts";
 import { defineLocalStores } from "../../conformance/local_stores.ts";
 
 /** Number of runs on each store. One on a directory takes three times as long. */
-const RUNS: Record<string, number> = { "a directory": 2, "a SQLite bus": 6 };
+const RUNS: Record<string, number> = chooseCases({
+  quick: { "a directory": 1, "a SQLite bus": 2 },
+  slow: { "a directory": 2, "a SQLite bus": 6 },
+});
 
 const BUSY_TOPICS = ["a.x", "a.y", "order:1"];
 const RARE_TOPICS = ["a", "b", "b.c", "é/%"].flatMap((type) => ["p", "q", "r", "s/"].map((name) => `${type}.${name}`));

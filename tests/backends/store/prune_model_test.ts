@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { RawBus } from "../../../lib/backends/mod.ts";
 import type { PruneLimits } from "../../../mod.ts";
+import { chooseCases } from "../../support/slow_cases.ts";
 import { randomNumbers } from "../../support/random.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -140,7 +141,12 @@ class Model {
 }
 
 // Both stores choose their events with the same code, and a directory takes longer.
-for (const [store, StoreBus, rounds] of [["a directory", DirectoryBus, 2], ["a SQLite bus", SqliteBus, 10]] as const) {
+const RUNS = chooseCases({
+  quick: [["a SQLite bus", SqliteBus, 4]],
+  slow: [["a directory", DirectoryBus, 2], ["a SQLite bus", SqliteBus, 10]],
+});
+
+for (const [store, StoreBus, rounds] of RUNS) {
   Deno.test(`prune removes the same events from ${store} as the reference, with the seed ${SEED}`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;

@@ -8,7 +8,7 @@ const STEPS_URL = new URL("../../../lib/platform/async/steps.ts", import.meta.ur
 /**
  * Imports a module, and replaces the values of constants in the modules of the store that it loads. They stay replaced
  * for the rest of the test file. That must not import the store in another way, and needs an isolate of its own: see
- * `OWN_ISOLATE` in `tools/run_tests.ts`.
+ * `OWN_ISOLATE` in `tools/test_suites.ts`.
  *
  * @param sizes the new values, by the names of the constants
  */

@@ -2,9 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
-import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { BusError } from "../../../mod.ts";
 import { moveEvent } from "../../backends/directory/move_event.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -14,26 +12,9 @@ import { serveDirectory, serveMemory } from "./served_directory.ts";
 
 const RETAINED = { headers: { retain: "true" } };
 
-function openDatabase(resources: AsyncDisposableStack): Promise<RawBus> {
-  return openRawBus(`sqlite:${resources.use(temporaryDirectory()).path}/bus.db`);
-}
-
-async function openHub(resources: AsyncDisposableStack, bus: RawBus): Promise<RawBus> {
-  const { url } = resources.use(await serveHub(resources.use(bus), { port: 0, maxQueueBytes: 64 * 1024 * 1024 }));
-  return await openRawBus(url);
-}
-
+// tests/slow has a directory, and the buses behind a hub and a 9P server.
 testFeeds("mem:", () => new MemoryBus());
-testFeeds("a directory", (resources) => new DirectoryBus(resources.use(temporaryDirectory()).path, { sync: false }));
-testFeeds("a SQLite bus", openDatabase);
-testFeeds("a hub", async (resources) => openHub(resources, await openDatabase(resources)));
-testFeeds("a hub of mem:", (resources) => openHub(resources, new MemoryBus()));
-testFeeds("9P", async (resources) => {
-  const bus = resources.use(await openDatabase(resources));
-  const listen = `unix:${resources.use(temporaryDirectory()).path}/socket`;
-  resources.use(await serveNinep(bus, { listen }));
-  return await openRawBus(listen);
-});
+testFeeds("a SQLite bus", (resources) => openRawBus(`sqlite:${resources.use(temporaryDirectory()).path}/bus.db`));
 
 Deno.test("on mem:, a burst of 30 MB on one topic disconnects no MQTT subscriber of another", async () => {
   await using served = await serveMemory();

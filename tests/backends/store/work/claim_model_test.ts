@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { type Jobs, type RawJob, SqliteBus } from "../../../../lib/backends/mod.ts";
 import type { RawWorkOptions } from "../../../../lib/core/work/work.ts";
+import { chooseCases } from "../../../support/slow_cases.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -186,7 +187,7 @@ async function runModel(rules: RawWorkOptions, seed: number): Promise<void> {
 
 function testModel(rules: RawWorkOptions): () => Promise<void> {
   return async () => {
-    for (const seed of [11, 12]) {
+    for (const seed of chooseCases({ quick: [11], slow: [12] })) {
       await runModel(rules, seed).catch((cause) => {
         throw new Error(`the seed ${seed} fails`, { cause });
       });

@@ -6,6 +6,7 @@ import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { secondsLater } from "../../../support/clock.ts";
 import { replaceMethod } from "../../../support/replace.ts";
+import { chooseCases } from "../../../support/slow_cases.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { beforeEachCommit } from "./commits.ts";
 
@@ -19,7 +20,9 @@ async function joinAndLeave(bus: RawBus, ...parameters: Parameters<RawBus["work"
   await (await awaitReady(bus.work(...parameters))).return();
 }
 
-for (const [kind, length] of [["sqlite:", 20_000], ["", 1200], ["mem:", 1200]] as const) {
+const SIZES = chooseCases({ quick: [["mem:", 1200]], slow: [["sqlite:", 20_000], ["", 1200]] });
+
+for (const [kind, length] of SIZES) {
   Deno.test(`the counts of ${length} ids are exact on ${kind || "a directory"}`, async () => {
     using directory = temporaryDirectory();
     await using bus =

@@ -30,11 +30,16 @@ Deno.test("the document describes each parameter, including all options of a wor
   assert.deepEqual(options.filter((name) => !names?.includes(name)), []);
 });
 
+const WITHOUT_LONG_WAITS: Record<string, string> = {
+  "POST /work/{group}": "?wait=0&format=json",
+  "POST /request/{topic}": "?timeout=1",
+};
+
 Deno.test("each text that a hub sends declares its charset", async () => {
   await using served = await ServedDirectory.start({ dashboard: true });
   await served.bus.publish("a", "22 °C");
   for (const { method, path } of await fetchOperations(served.url)) {
-    const query = path === "/work/{group}" && method === "POST" ? "?wait=0&format=json" : "";
+    const query = WITHOUT_LONG_WAITS[`${method} ${path}`] ?? "";
     const { headers, body } = await fetch(`${served.url}${path.replace(/\{\w+\}/g, "a")}${query}`, { method });
     await body?.cancel();
     if (body !== null) assert.match(headers.get("content-type") ?? "", /; charset=utf-8$/, `${method} ${path}`);

@@ -1,0 +1,13 @@
+/** Lets a file of tests/slow run a quick test on its further cases, such as more seeds or a slower store. */
+
+let isSlow = false;
+
+/** Gives the slow cases to the files that are imported afterwards. */
+export function useSlowCases(): void {
+  isSlow = true;
+}
+
+/** Returns the cases, or the number of runs, for the quick tests or for tests/slow. */
+export function chooseCases<const Quick, const Slow>(cases: { quick: Quick; slow: Slow }): Quick | Slow {
+  return isSlow ? cases.slow : cases.quick;
+}
