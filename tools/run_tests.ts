@@ -9,27 +9,23 @@
  *
  * @module
  */
-import { existsSync, globSync, rmSync } from "node:fs";
+import { existsSync, rmSync, statfsSync } from "node:fs";
 import { relative, resolve } from "node:path";
-import project from "../deno.json" with { type: "json" };
+import { isQuick, listTestFiles, planSuites, type Suite } from "./test_suites.ts";
 
-/** One more than the cores, since most tests often wait. */
-const CONCURRENCY = navigator.hardwareConcurrency + 1;
+/**
+ * A file system in memory on Linux. It spares the tests their syncs to a disk, and an eighth of their CPU time. Deno
+ * opens paths in /dev only with all permissions, which the programs that tests start lack.
+ */
+const MEMORY_FILE_SYSTEM = "/dev/shm";
 
-/** The folders that a plain `deno test` leaves out, those with the longest tests first. */
-const SLOW_FOLDERS = project.test.include.filter((path) => path.startsWith("!")).map((path) => `${path.slice(1)}/`);
-
-/** The start of a quick file's path that names its batch. The two largest folders are split. */
-const BATCH_NAME = /^tests\/(backends\/(directory|store\/work|store)|servers\/(hub|mqtt)|[^/]+)/;
-
-/** The comment with which a quick file stays out of its batch. */
-const OWN_ISOLATE = /^\/\/ Needs its own isolate/m;
-
-const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
+/** A container has only 64 MB there by default. */
+const MIN_FREE_MEMORY_BYTES = 2 ** 30;
 
 const COVERAGE_DIRECTORY = "dist/coverage";
 const collectsCoverage = Deno.args[0] === "--coverage";
 const imitatesMacos = Deno.args[0] === "--macos";
+const memoryDirectory = createMemoryDirectory();
 
 if (imitatesMacos) {
   // The executable cannot preload a module, so the tests run the bundle.
@@ -41,50 +37,23 @@ const PASSED_LINE = /^.* \.\.\. ok \(\S+\)\n/gm;
 const IGNORED_LINE = /^.* \.\.\. ignored \(\S+\)$/gm;
 const TOTALS_LINE = /^(?:ok|FAILED) \| (\d+) passed.*? \| (\d+) failed/gm;
 
-/** The tests of one process. */
-interface Suite {
-  readonly name: string;
-  /** The arguments of `deno test` that select them. */
-  readonly args: readonly string[];
-}
-
 interface Counts {
   passed: number;
   failed: number;
 }
 
-function listTestFiles(path: string): string[] {
-  return Deno.statSync(path).isFile ? [path] : globSync("**/*_test.ts", { cwd: path }).map((file) => `${path}/${file}`);
-}
-
-function isQuick(file: string): boolean {
-  return !SLOW_FOLDERS.some((folder) => file.startsWith(folder));
-}
-
-/** Gives each slow file a process of its own. A path outside `tests` stands for its examples. */
-function planSuites(paths: readonly string[]): Suite[] {
-  const { tests = [], examples = [] } = Object.groupBy(paths, (path) => /^tests\b/.test(path) ? "tests" : "examples");
-  const files = [...new Set(tests.flatMap(listTestFiles))].sort();
-  const slowFiles = SLOW_FOLDERS.flatMap((folder) => files.filter((file) => file.startsWith(folder)));
-  return [
-    ...slowFiles.map((file) => ({ name: file, args: [WITHOUT_SANITIZERS, file] })),
-    ...planQuickSuites(files.filter(isQuick)),
-    ...examples.map((path) => ({ name: `the examples in ${path}`, args: [WITHOUT_SANITIZERS, "--doc", path] })),
-  ];
-}
-
-/** The largest suites come first, since the other cores idle while the last one ends. */
-function planQuickSuites(files: readonly string[]): Suite[] {
-  const findBatch = (file: string) =>
-    OWN_ISOLATE.test(Deno.readTextFileSync(file)) ? undefined : BATCH_NAME.exec(file)?.[0];
-  return Array.from(Map.groupBy(files, findBatch), ([name, files]) => {
-    if (name === undefined) return { name: "the tests with their own isolates", args: files };
-    return { name, args: ["tests/support/batch.ts", "--", ...files] };
-  }).sort((a, b) => b.args.length - a.args.length);
+/** Creates a directory for temporary files in memory, if this machine has room there. */
+function createMemoryDirectory(): string | undefined {
+  if (!existsSync(MEMORY_FILE_SYSTEM)) return undefined;
+  const { bavail, bsize } = statfsSync(MEMORY_FILE_SYSTEM);
+  if (bavail * bsize < MIN_FREE_MEMORY_BYTES) return undefined;
+  const path = Deno.makeTempDirSync({ dir: MEMORY_FILE_SYSTEM, prefix: "ollie-tests-" });
+  addEventListener("unload", () => rmSync(path, { recursive: true, force: true }));
+  return path;
 }
 
 /** Runs a suite and prints its result. A process that fails without a failed test counts as one. */
-async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Counts> {
+async function runSuite({ name, args, startsPrograms }: Suite, signal: AbortSignal): Promise<Counts> {
   const startedAt = performance.now();
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [
@@ -99,7 +68,7 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
       ...collectsCoverage ? [`--coverage=${COVERAGE_DIRECTORY}`, "--coverage-raw-data-only"] : [],
       ...args,
     ],
-    env: { NO_COLOR: "1" },
+    env: { NO_COLOR: "1", ...memoryDirectory === undefined || startsPrograms ? {} : { TMPDIR: memoryDirectory } },
     stdin: "null",
     signal,
   }).output();
@@ -123,10 +92,10 @@ function formatElapsed(startedAt: number): string {
   return `${Math.round((performance.now() - startedAt) / 1000)}s`;
 }
 
-async function runSuites(suites: readonly Suite[], signal: AbortSignal): Promise<Counts> {
+async function runSuites(suites: readonly Suite[], concurrency: number, signal: AbortSignal): Promise<Counts> {
   const totals = { passed: 0, failed: 0 };
   const queue = suites.values();
-  await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
+  await Promise.all(Array.from({ length: concurrency }, async () => {
     for (const suite of queue) {
       if (signal.aborted) return;
       const { passed, failed } = await runSuite(suite, signal);
@@ -153,11 +122,11 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(sign
 
 const startedAt = performance.now();
 const suites = planSuites(paths.length > 0 ? paths : [...listTestFiles("tests").filter(isQuick), "README.md"]);
-console.log(`running the tests in up to ${CONCURRENCY} processes at a time`);
-// The first build downloads the packages, which each process would otherwise do.
-await import("../tests/support/bundle.ts");
+// Tests often wait. The few suites of the quick ones end soonest if they all begin at once.
+const concurrency = paths.flatMap(listTestFiles).every(isQuick) ? suites.length : navigator.hardwareConcurrency + 1;
+console.log(`running ${suites.length} suites, up to ${concurrency} at a time`);
 if (collectsCoverage) rmSync(COVERAGE_DIRECTORY, { recursive: true, force: true });
-const { passed, failed } = await runSuites(suites, interrupt.signal);
+const { passed, failed } = await runSuites(suites, concurrency, interrupt.signal);
 for (const format of collectsCoverage ? [[], ["--html"]] : []) {
   const args = ["coverage", "--include=/lib/", "--exclude=/(tests|dist)/", ...format, COVERAGE_DIRECTORY];
   if (!(await new Deno.Command(Deno.execPath(), { args }).spawn().status).success) Deno.exit(1);

@@ -7,6 +7,8 @@
 import { setImmediate } from "node:timers/promises";
 import { Account } from "../../lib/platform/async/fair_share.ts";
 import { realTime } from "../../lib/platform/time/clock.ts";
+// It captures its clock before this module replaces that, so skipped time counts towards no deadline.
+import "./deadline.ts";
 
 /** Modules of lib remember readings of the monotonic clocks. So no test sets these back, not even at its end. */
 let skippedMs = 0;
