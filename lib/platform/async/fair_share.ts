@@ -250,9 +250,9 @@ export function waitForLongTurn(): Promise<void> {
   return longTurns.wait();
 }
 
-/** Whether a task waits for its turn. It does so even after its server has closed. */
+/** Whether a task waits for its turn, or the turns have yet to end. That can be so even after a server has closed. */
 export function hasWaitingTurns(): boolean {
-  return !shortTurns.isEmpty || !longTurns.isEmpty;
+  return isDispatching || !shortTurns.isEmpty || !longTurns.isEmpty;
 }
 
 /** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */

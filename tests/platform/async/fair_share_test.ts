@@ -4,6 +4,7 @@ import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../../lib/
 import {
   Account,
   Client,
+  hasWaitingTurns,
   runFor,
   runForAll,
   waitForLongTurn,
@@ -12,6 +13,7 @@ import {
 import { Semaphore } from "../../../lib/platform/async/semaphore.ts";
 import { FairSingleFlight } from "../../../lib/platform/async/single_flight.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
+import { until } from "../../support/deadline.ts";
 import { PausedAccount } from "../../support/turns.ts";
 
 // Needs its own isolate, since the clock stays replaced.
@@ -40,6 +42,12 @@ Deno.test("accounts take turns, however many tasks each has", async () => {
   for (const wait of [waitForTurn, waitForLongTurn]) {
     assert.equal(await orderTurns("a1 a2 a3 a4 b1 b2 c1", (step) => wait().then(step)), "a1 b1 c1 a2 b2 a3 a4");
   }
+});
+
+Deno.test("the turns count as waiting until the slice after the last one, which may start a timer", async () => {
+  await runFor(new Client(new Account(0.5)), waitForTurn);
+  assert(hasWaitingTurns());
+  await until("the end of the turns", () => !hasWaitingTurns());
 });
 
 Deno.test("accounts take turns at a semaphore", async () => {
