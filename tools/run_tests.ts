@@ -11,6 +11,7 @@
  */
 import { existsSync, rmSync, statfsSync } from "node:fs";
 import { relative, resolve } from "node:path";
+import { tryOrUndefined } from "../lib/platform/runtime/errors.ts";
 import { isQuick, listTestFiles, planSuites, type Suite } from "./test_suites.ts";
 
 /**
@@ -42,14 +43,15 @@ interface Counts {
   failed: number;
 }
 
-/** Creates a directory for temporary files in memory, if this machine has room there. */
+/** Creates a directory for temporary files in memory, if this user can and there is room. */
 function createMemoryDirectory(): string | undefined {
-  if (!existsSync(MEMORY_FILE_SYSTEM)) return undefined;
-  const { bavail, bsize } = statfsSync(MEMORY_FILE_SYSTEM);
-  if (bavail * bsize < MIN_FREE_MEMORY_BYTES) return undefined;
-  const path = Deno.makeTempDirSync({ dir: MEMORY_FILE_SYSTEM, prefix: "ollie-tests-" });
-  addEventListener("unload", () => rmSync(path, { recursive: true, force: true }));
-  return path;
+  return tryOrUndefined(() => {
+    const { bavail, bsize } = statfsSync(MEMORY_FILE_SYSTEM);
+    if (bavail * bsize < MIN_FREE_MEMORY_BYTES) return undefined;
+    const path = Deno.makeTempDirSync({ dir: MEMORY_FILE_SYSTEM, prefix: "ollie-tests-" });
+    addEventListener("unload", () => rmSync(path, { recursive: true, force: true }));
+    return path;
+  });
 }
 
 /** Runs a suite and prints its result. A process that fails without a failed test counts as one. */
@@ -118,7 +120,7 @@ if (missing >= 0) {
 
 // This process stays, to print the tests that were running.
 const interrupt = new AbortController();
-for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, () => interrupt.abort());
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) Deno.addSignalListener(signal, () => interrupt.abort());
 
 const startedAt = performance.now();
 const suites = planSuites(paths.length > 0 ? paths : [...listTestFiles("tests").filter(isQuick), "README.md"]);

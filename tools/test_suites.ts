@@ -6,6 +6,7 @@
 import { globSync } from "node:fs";
 import { resolve } from "node:path";
 import project from "../deno.json" with { type: "json" };
+import { tryOrUndefined } from "../lib/platform/runtime/errors.ts";
 import { findReachedModules } from "./release/module_graph.ts";
 
 /** The folders that a plain `deno test` leaves out, those with the longest tests first. */
@@ -91,9 +92,10 @@ function findBatch(file: string): Batch | undefined {
   return batches.sort((a, b) => a.folder.length - b.folder.length).at(-1);
 }
 
-/** Whether a test file, or a module of the tests that it imports, can start a program. */
+/** Whether a test file, or a module outside lib that it imports, can start a program. */
 function startsPrograms(file: string): boolean {
-  const isOfTests = (path: string) => path.startsWith(resolve("tests"));
-  const modules = [...findReachedModules(resolve(file), "static")].filter(isOfTests);
-  return modules.some((path) => Deno.readTextFileSync(path).includes("Deno.Command"));
+  const isOutsideLib = (path: string) => !path.startsWith(resolve("lib"));
+  // If a module is missing, Deno's own error names the file that imports it.
+  const modules = tryOrUndefined(() => [...findReachedModules(resolve(file), "static")]) ?? [];
+  return modules.filter(isOutsideLib).some((path) => Deno.readTextFileSync(path).includes("Deno.Command"));
 }

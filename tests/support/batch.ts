@@ -12,6 +12,10 @@ const listClocks = () => [Date.now, performance.now, realTime.now, realTime.date
 const clocks = listClocks();
 
 // Otherwise a later test of another file would fail in its place.
-Deno.test.afterEach(() => assert.deepEqual(listClocks(), clocks, "a clock is still replaced"));
+Deno.test.afterEach(() => {
+  const left = listClocks();
+  [Date.now, performance.now, realTime.now, realTime.dateNow] = clocks;
+  assert.deepEqual(left, clocks, "a clock is still replaced");
+});
 
 for (const path of Deno.args) await import(pathToFileURL(path).href);

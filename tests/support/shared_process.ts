@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
+import { tryOrUndefined } from "../../lib/platform/runtime/errors.ts";
 import { PERMISSIONS, UNSTABLE_FLAGS } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
 import { type Ended, IS_COMPILED, ollie, type RunOptions } from "./ollie.ts";
@@ -49,10 +50,10 @@ function startProcess() {
 }
 
 /** Keeps a crash or a hang from failing the later tests. */
-async function replaceProcess(): Promise<void> {
-  const child = shared?.child;
+function replaceProcess(): void {
+  // It may have exited already.
+  tryOrUndefined(() => shared?.child.kill("SIGKILL"));
   shared = startProcess();
-  await Promise.try(() => child?.kill("SIGKILL")).catch(() => {});
 }
 
 async function sendCall(call: Call): Promise<Ended> {

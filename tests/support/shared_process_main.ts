@@ -56,7 +56,8 @@ for await (const text of Deno.stdin.readable.pipeThrough(new TextDecoderStream()
   line += text;
   // The test sends the next call only after this one's result.
   if (!line.endsWith("\n")) continue;
-  console.log(JSON.stringify(await runCall(JSON.parse(line))));
+  // The loop goes on, so that this process exits with the tests also while a command waits.
+  runCall(JSON.parse(line)).then((result) => console.log(JSON.stringify(result)));
   line = "";
 }
 Deno.exit();

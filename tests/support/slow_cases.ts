@@ -2,9 +2,10 @@
 
 let isSlow = false;
 
-/** Gives the slow cases to the files that are imported afterwards. */
+/** Gives the slow cases to the files that are imported afterwards. They keep the checks for leaks. */
 export function useSlowCases(): void {
   isSlow = true;
+  Deno.test.sanitizer({ ops: true, resources: true });
 }
 
 /** Returns the cases, or the number of runs, for the quick tests or for tests/slow. */

@@ -12,9 +12,11 @@ import "./deadline.ts";
 
 /** Modules of lib remember readings of the monotonic clocks. So no test sets these back, not even at its end. */
 let skippedMs = 0;
+/** Lets `realTime.now()` go on from the last reading of a stepped clock. */
+let steppedMs = 0;
 let readRealTime = realTime.now;
 const readPerformance = performance.now.bind(performance);
-realTime.now = () => readRealTime() + skippedMs;
+realTime.now = () => readRealTime() + steppedMs + skippedMs;
 performance.now = () => readPerformance() + skippedMs;
 
 /** Advances both monotonic clocks, also for the tests that follow. */
@@ -34,7 +36,7 @@ export function steppedClock(stepMs: number): Disposable {
   return {
     [Symbol.dispose]() {
       readRealTime = before;
-      skipTime(Math.ceil(now - before()));
+      steppedMs += Math.ceil(now - before());
     },
   };
 }

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import type { RawBus } from "../../../lib/backends/mod.ts";
 import type { PruneLimits } from "../../../mod.ts";
-import { chooseCases } from "../../support/slow_cases.ts";
 import { randomNumbers } from "../../support/random.ts";
 import { replaceMethod } from "../../support/replace.ts";
+import { chooseCases } from "../../support/slow_cases.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { type ModelEvent, type ModelRule, ReferencePrune, sortByDate, sumSizes } from "./prune_reference.ts";
 import { importWithSizes } from "./sizes.ts";

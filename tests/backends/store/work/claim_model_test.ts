@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { type Jobs, type RawJob, SqliteBus } from "../../../../lib/backends/mod.ts";
 import type { RawWorkOptions } from "../../../../lib/core/work/work.ts";
-import { chooseCases } from "../../../support/slow_cases.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
+import { chooseCases } from "../../../support/slow_cases.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { createSqliteError } from "../watched_disk.ts";
 import { beforeEachCommit } from "./commits.ts";

@@ -10,6 +10,7 @@ import { within } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { skipTime, steppedClock } from "../../../support/turns.ts";
 
 /** More short timers than a worker starts before it is idle. */
 const MANY_TIMERS = 200;
@@ -18,9 +19,9 @@ const MANY_TIMERS = 200;
 function openScene(longMs = MAX_TIMER_MS) {
   const stack = new AsyncDisposableStack();
   const { setTimeout } = realTime;
+  stack.use(steppedClock(0));
   // Long polls end at a whole second.
-  const now = Math.floor(realTime.now() / 1000) * 1000;
-  stack.use(replaceMethod(realTime, "now", () => now));
+  skipTime(1000 - realTime.now() % 1000);
   let shortTimers = 0;
   stack.use(replaceMethod(realTime, "setTimeout", (callback, delayMs = 0) => {
     if (delayMs > 100) return setTimeout(callback, Math.max(delayMs, longMs));
