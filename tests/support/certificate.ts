@@ -21,7 +21,9 @@ export async function certificate(
   const [cert, key] = ["cert", "key"].map((kind) => `${directory}/${name}-${kind}.pem`);
   const made = await new Deno.Command("openssl", {
     args: [
-      ..."req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost".split(" "),
+      ..."req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2".split(" "),
+      // Debian's package ssl-cert puts a certificate with the subject CN=localhost among the trusted ones.
+      ..."-subj /O=Ollie/CN=localhost".split(" "),
       ...`-addext subjectAltName=${hosts} -addext basicConstraints=critical,CA:FALSE`.split(" "),
       "-keyout",
       key,

@@ -20,7 +20,7 @@ const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: s
     "else the issuer's, with --ca FILE (in a program, the option ca)",
   ],
   [
-    /BadSignature|CERT_SIGNATURE_FAILURE/,
+    /BadSignature|UnsupportedSignatureAlgorithmForPublicKey|CERT_SIGNATURE_FAILURE/,
     "its certificate names a trusted issuer, but another key signed it; give the issuer's present certificate with " +
     "--ca FILE (in a program, the option ca)",
   ],

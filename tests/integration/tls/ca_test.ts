@@ -22,6 +22,7 @@ async function makeCertificates() {
     mv key.key key.pem
     openssl req -x509 -key ca.key -subj /CN=ca -out ca.pem
     openssl req -x509 -key other.key -subj /CN=ca -out older-ca.pem
+    openssl req -x509 -newkey rsa:2048 -nodes -keyout rsa.key -subj /CN=ca -out older-rsa-ca.pem
     openssl req -x509 -key key.pem -subj /CN=localhost -addext subjectAltName=DNS:localhost -out own-ca.pem
     openssl req -new -key key.pem -subj /CN=hub -out request.pem
     issue() { openssl x509 -req -in request.pem -CA ca.pem -CAkey ca.key -out $1.pem -days $2 -extfile <(echo $3); }
@@ -51,6 +52,7 @@ globalThis.addEventListener("unload", () => made[Symbol.dispose]());
 const FAULTS: readonly (readonly [server: string, trusted: string, explanation: RegExp])[] = [
   ["good", "own-ca", /its certificate is self-signed, or its issuer is unknown; to trust it, .* --ca FILE/],
   ["good", "older-ca", /its certificate names a trusted issuer, but another key signed it; give/],
+  ["good", "older-rsa-ca", /its certificate names a trusted issuer, but another key signed it; give/],
   ["expired", "ca", /its certificate has expired; renew it/],
   ["elsewhere", "ca", /its certificate is for another host \(hub\.example(,| or) 192\.0\.2\.1\); use that name/],
   ["nameless", "ca", /its certificate names no host in subjectAltName; give .* -addext subjectAltName=DNS:HOST/],
@@ -71,7 +73,7 @@ Deno.test("certificateProblem explains the errors of node:tls", async () => {
   // `node:tls` accepts the certificate of a CA, and reports a wrong signature as an unknown issuer.
   for (
     const [server, trusted, message] of FAULTS.filter(([server, trusted]) =>
-      server !== "own-ca" && trusted !== "older-ca"
+      server !== "own-ca" && !trusted.startsWith("older-")
     )
   ) {
     const tls = { cert: made.text(server), key: made.text("key") };
