@@ -134,9 +134,12 @@ Deno.test(".ci/install says what to set if Deno has no base for executables", as
   Deno.mkdirSync(`${path}/clone`);
   Deno.writeTextFileSync(`${path}/npx`, "#!/bin/sh\necho no download >&2; exit 1\n", { mode: 0o755 });
   const install = fileURLToPath(new URL(".ci/install", ROOT));
-  const { code, stderr } = await shell(`PATH=${path}:$PATH DENORT_BIN= '${install}' ${path}/cache 1.2.3 gate`, {
-    cwd: `${path}/clone`,
-  });
+  const { code, stderr } = await shell(
+    `PATH=${path}:$PATH DENORT_BIN= BUILD_DENO= '${install}' ${path}/cache 1.2.3 gate`,
+    {
+      cwd: `${path}/clone`,
+    },
+  );
   assert.match(stderr, /^no download\n.*; set DENORT_BIN to the denort of Deno 1\.2\.3\n$/);
   assert.equal(code, 1);
 });
