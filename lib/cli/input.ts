@@ -78,19 +78,31 @@ export async function* readInputChunks(): AsyncGenerator<Uint8Array> {
 /**
  * Reads the lines of standard input, as {@linkcode readInputLineBatches} does. A line is valid until the next one is read.
  *
- * @throws {CommandError} If standard input cannot be read.
+ * @throws {CommandError} If standard input cannot be read, or a line is longer than a payload may be.
  */
 export async function* readInputLines(): AsyncGenerator<Uint8Array> {
-  for await (const lines of readInputLineBatches()) yield* lines;
+  for await (const lines of readInputLineBatches(MAX_PAYLOAD_BYTES)) {
+    for (const line of lines) yield requireWholeLine(line, MAX_PAYLOAD_BYTES);
+  }
+}
+
+/**
+ * Returns a line of {@linkcode readInputLineBatches}.
+ *
+ * @throws {InputTooLongError} If it has more than `maxBytes`, and so may lack its end.
+ */
+export function requireWholeLine(line: Uint8Array, maxBytes: number): Uint8Array {
+  if (line.length > maxBytes) throw new InputTooLongError("the line", maxBytes);
+  return line;
 }
 
 /**
  * Reads the lines of standard input in batches of those that have arrived together. Each is valid until the next.
  * The lines lack their LF or CRLF, and the first lacks a byte order mark.
  *
- * @throws {InputTooLongError} After the lines before one with more than `maxBytes`, without reading all of that.
+ * @param maxBytes a longer line arrives as soon as that is certain, and its rest is skipped
  */
-export async function* readInputLineBatches(maxBytes: number = MAX_PAYLOAD_BYTES): AsyncGenerator<Uint8Array[]> {
+export async function* readInputLineBatches(maxBytes: number): AsyncGenerator<Uint8Array[]> {
   let isFirst = true;
   for await (const lines of splitInput(BYTE_ORDER_MARK.length + maxBytes + "\r".length)) {
     if (isFirst && lines.length > 0) {
@@ -99,31 +111,32 @@ export async function* readInputLineBatches(maxBytes: number = MAX_PAYLOAD_BYTES
       }
       isFirst = false;
     }
-    const tooLongAt = lines.findIndex((line) => line.length > maxBytes);
-    yield tooLongAt < 0 ? lines : lines.slice(0, tooLongAt);
-    if (tooLongAt >= 0) throw new InputTooLongError("the line", maxBytes);
+    yield lines;
   }
 }
 
-/** Splits standard input into lines. It ends with the start of a line, once that has more than `maxBytes`. */
+/** Splits standard input into lines. A line is cut soon after it has more than `maxBytes`. */
 async function* splitInput(maxBytes: number): AsyncGenerator<Uint8Array[]> {
   let partialLine: Uint8Array[] = [];
   let partialBytes = 0;
+  const isCut = () => partialBytes > maxBytes;
   for await (const chunk of readInputChunks()) {
     const lines: Uint8Array[] = [];
     let start = 0;
     for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
       const rest = chunk.subarray(start, end);
       const line = partialBytes === 0 ? rest : concatBytes([...partialLine, rest]);
-      lines.push(line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
+      if (!isCut()) lines.push(line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
       [partialLine, partialBytes] = [[], 0];
     }
-    if (start < chunk.length) partialLine.push(chunk.slice(start));
-    partialBytes += chunk.length - start;
+    if (start < chunk.length && !isCut()) {
+      partialLine.push(chunk.slice(start));
+      partialBytes += chunk.length - start;
+      if (isCut()) lines.push(concatBytes(partialLine.splice(0)));
+    }
     yield lines;
-    if (partialBytes > maxBytes) break;
   }
-  if (partialBytes > 0) yield [concatBytes(partialLine)];
+  if (partialLine.length > 0) yield [concatBytes(partialLine)];
 }
 
 function toInputError(error: unknown): CommandError {

@@ -44,6 +44,29 @@ Deno.test("pub --keep-going outlasts hundreds of lines that a hub refuses", asyn
   assert.match(stderr, /cannot publish 300 of 600 lines; .*\n$/);
 });
 
+Deno.test("pub --lines --keep-going reports each line that is too long, wherever a read ends in it", async () => {
+  using directory = temporaryDirectory();
+  const lines = ["x".repeat(200_000), "a", "four", "", "y".repeat(70_000), "z".repeat(70_000), "abc", "x".repeat(70_000)];
+  for (const [newline, end] of [["\n", "\n"], ["\r\n", ""]]) {
+    const bus = `${directory.path}/bus${newline.length}`;
+    const stdin = lines.join(newline) + end;
+    const { code, stderr } = await ollie(["pub", "-l", "--keep-going", "--max-payload", "3", bus], { stdin });
+    assert.equal(code, 1);
+    assert.deepEqual(listReportedLines(stderr), [1, 3, 5, 6, 8], stderr);
+    assert.match(stderr, /cannot publish 5 of 8 lines; .*\n$/);
+    assert.deepEqual(readEvents(bus).map(({ payload }) => payload), ["a", "", "abc"]);
+  }
+});
+
+Deno.test("pub --json --keep-going reports a line that is too long, even if it starts with blanks", async () => {
+  using directory = temporaryDirectory();
+  const stdin = [formatRow(1), " ".repeat(81 << 20) + formatRow(2), formatRow(3)].join("\n");
+  const { code, stderr } = await ollie(["pub", "--json", "--keep-going", directory.path], { stdin });
+  assert.equal(code, 1);
+  assert.match(stderr, /^ollie pub: line 2: the line is longer than the limit of 80.0 MiB; /);
+  assert.deepEqual(readEvents(directory.path).map(({ payload }) => payload), ["1", "3"]);
+});
+
 Deno.test("pub --keep-going exits with status 0 if no line is bad", async () => {
   using directory = temporaryDirectory();
   const { code, stderr } = await callOllie(["pub", "--json", "--keep-going", directory.path], { stdin: formatRow(1) });
@@ -62,9 +85,9 @@ Deno.test("pub --keep-going stops at a failure of the bus", async () => {
   assert.match(stderr, /; nothing was published\n$/);
 });
 
-Deno.test("pub refuses --keep-going without --json", async () => {
+Deno.test("pub refuses --keep-going without --lines or --json", async () => {
   using directory = temporaryDirectory();
   const { code, stderr } = await callOllie(["pub", "--keep-going", "-d", "1", directory.path]);
   assert.equal(code, 2);
-  assert.match(stderr, /--keep-going needs --json/);
+  assert.match(stderr, /--keep-going needs --lines or --json/);
 });

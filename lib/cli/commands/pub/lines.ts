@@ -11,7 +11,7 @@ import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { TopicError } from "../../../core/event/topic.ts";
 import { BusError, RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
-import { InputTooLongError, readInputLineBatches } from "../../input.ts";
+import { InputTooLongError, readInputLineBatches, requireWholeLine } from "../../input.ts";
 import { logLine } from "../../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../../signals.ts";
 import { createCopyTest, createTimeShifter } from "./equal_lines.ts";
@@ -42,9 +42,11 @@ export async function publishLines(
   { publisher, bus }: { readonly publisher: Publisher; readonly bus?: RawBus },
   report: (published: Published) => Promise<void>,
 ): Promise<void> {
-  const parse = await createLineParser(options, bus);
-  const publishBatch = bus?.publishBatch.bind(bus) ?? publishEach.bind(undefined, publisher);
   const { values } = options;
+  const maxBytes = values.lines ? options.maxPayloadBytes : MAX_JSON_LINE_BYTES;
+  const parseWholeLine = await createLineParser(options, bus);
+  const parse = (line: Uint8Array) => parseWholeLine(requireWholeLine(line, maxBytes));
+  const publishBatch = bus?.publishBatch.bind(bus) ?? publishEach.bind(undefined, publisher);
   let lastReadLine = 0;
   let publishedCount = 0;
   let badCount = 0;
@@ -55,9 +57,9 @@ export async function publishLines(
   // With --verbose, the ids show which lines are published, and a blocked write of one would keep a listener waiting.
   using _signals = values.verbose ? undefined : reportLinesAtSignal(() => [getNextLine(), lastReadLine]);
   try {
-    for await (const lines of readInputLineBatches(values.lines ? options.maxPayloadBytes : MAX_JSON_LINE_BYTES)) {
+    for await (const lines of readInputLineBatches(maxBytes)) {
       const numbered = lines.map((line) => ({ line, number: ++lastReadLine }))
-        .filter(({ line }) => values.lines || !isBlankLine(line));
+        .filter(({ line }) => values.lines || line.length > maxBytes || !isBlankLine(line));
       pendingLines = numbered.map(({ number }) => number).reverse();
       if (numbered[0]?.number === 1) refuseUtf16(numbered[0].line);
       const texts = numbered.map(({ line }) => line);
@@ -134,7 +136,9 @@ async function* publishGoodLines(
 
 /** Returns an error that is the fault of its line, and throws any other. */
 function requireBadLine(error: unknown): Error {
-  if (error instanceof EventLineError || error instanceof TopicError) return error;
+  if (error instanceof EventLineError || error instanceof TopicError || error instanceof InputTooLongError) {
+    return error;
+  }
   if (error instanceof RefusedEventError || (error instanceof BusError && error.code === "invalid")) return error;
   throw error;
 }
