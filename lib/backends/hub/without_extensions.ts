@@ -84,8 +84,7 @@ export function toBasicFrame(server: string, topic: string, envelope: string): s
     if (fields[field] !== undefined) return createRefusal(extension);
   }
   const payload = event && tryOrUndefined(() => decodeExactPayload(event));
-  return (payload && formatBasicEnvelope({ topic, payload, headers })) ??
-    createRefusal("binary or deeply nested payloads");
+  return (payload && formatBasicEnvelope({ topic, payload, headers })) ?? createRefusal("binary payloads");
 }
 
 /**

@@ -143,9 +143,10 @@ export function isJsonMediaType(type: string): boolean {
 }
 
 /**
- * Reads a payload as text, and as JSON unless its event declares another type.
+ * Reads a payload as text, and as JSON unless its event declares another type. JSON that is too complex stays text, and
+ * so does a number beyond a double, such as the commit hash `45e6789`.
  *
- * @returns `undefined` if the payload is not valid in its charset, or looks like JSON that is too complex
+ * @returns `undefined` if the payload is not valid in its charset
  */
 export function readPayload(payload: Uint8Array | string, headers?: EventHeaders): ReadablePayload | undefined {
   const text = readText(payload, headers);
@@ -155,9 +156,9 @@ export function readPayload(payload: Uint8Array | string, headers?: EventHeaders
   // RFC 8259, section 8.1, lets a parser ignore the mark. Any other text keeps it.
   const hasDroppedMark = text.charCodeAt(0) === BYTE_ORDER_MARK;
   const source = hasDroppedMark ? text.slice(1) : text;
-  if (isTooComplex(source, MAX_VALUE_DEPTH)) return undefined;
-  const json = tryParseJson(source);
-  return json === undefined ? { text, json } : { text: source, json, hasDroppedMark };
+  const json = isTooComplex(source, MAX_VALUE_DEPTH) ? undefined : tryParseJson(source);
+  const isText = json === undefined || (typeof json.value === "number" && !Number.isFinite(json.value));
+  return isText ? { text, json: undefined } : { text: source, json, hasDroppedMark };
 }
 
 /**
@@ -187,8 +188,7 @@ export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
 
 /** Whether a text without a `content-type` is read as something other than itself. */
 export function looksLikeJson(text: string): boolean {
-  const readable = readPayload(text);
-  return readable === undefined || readable.json !== undefined;
+  return readPayload(text)?.json !== undefined;
 }
 
 // A published string stays a string. It is stored as its bytes. If subscribers would read those as JSON, as with

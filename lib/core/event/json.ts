@@ -87,7 +87,7 @@ function toUnicodeEscape(character: string): string {
 /**
  * Formats a payload as fields of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
  * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
- * their limits becomes `null`.
+ * their limits becomes a string.
  *
  * @param event the event's payload, and the headers that may declare its type
  * @param encoding selects which fields hold the payload
@@ -107,16 +107,14 @@ export function formatPayloadFields(
     return isTranscoded(payload, headers, text) ? `${field},${formatBase64Field(payload)}` : field;
   }
   const readable = readPayload(payload, headers);
-  if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
-    return `"payload":null,${formatBase64Field(payload)}`;
-  }
+  if (readable === undefined) return `"payload":null,${formatBase64Field(payload)}`;
   const { text, json, hasDroppedMark } = readable;
   const hasOtherBytes = hasDroppedMark || isTranscoded(payload, headers, text);
-  if (json === undefined) {
+  if (json === undefined || !fitsParserLimits(text)) {
     const field = `"payload":${JSON.stringify(text)}`;
-    // A reader would add quotes to malformed JSON, since it arrives as a string.
-    const isMalformed = isJsonMediaType(headers?.["content-type"] ?? "");
-    return hasOtherBytes || isMalformed ? `${field},${formatBase64Field(payload)}` : field;
+    // A reader would add quotes or the text mark to JSON that arrives as a string.
+    const isMeantAsJson = json !== undefined || isJsonMediaType(headers?.["content-type"] ?? "");
+    return hasOtherBytes || isMeantAsJson ? `${field},${formatBase64Field(payload)}` : field;
   }
   const { value } = json;
   const wellFormed = replaceLoneSurrogates(text);

@@ -42,7 +42,7 @@ export function toEventContent(value: EncodedValue, headers: EventHeaders | unde
   return { payload: jsonToPayload(value.text, marked), headers: marked };
 }
 
-/** Returns the value of an event: JSON or a string; `null` for bytes that are not text, and for too complex JSON. */
+/** Returns the value of an event: JSON or a string; `null` for bytes that are not text. */
 export function decodeValue({ payload, headers }: EventContent): unknown {
   const readable = readPayload(payload, headers);
   return readable?.json === undefined ? readable?.text ?? null : readable.json.value;

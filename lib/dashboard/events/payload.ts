@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { readText } from "../../core/event/charset.ts";
 import { readPayload } from "../../core/event/event.ts";
 import { JsonText, keepJsonText, parseJson } from "../../platform/encoding/json.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
@@ -97,8 +96,7 @@ function decodeLine(line: string): DecodedPayload {
     // If it is the same string as in the envelope, the payload is text that is not JSON.
     return payload === envelope.payload ? { text: payload } : { text: payload, value: envelope.payload };
   }
-  // JSON that is too complex to parse is still text.
-  const { text, json } = readPayload(payload, envelope.headers) ?? { text: readText(payload, envelope.headers) };
+  const { text, json } = readPayload(payload, envelope.headers) ?? {};
   return { text, bytes: payload, value: keepJsonText(json?.value, () => text) };
 }
 

@@ -24,7 +24,7 @@ export function formatTypeAndId(topic: string): string {
 /**
  * Formats an envelope that has only `type`, `id` and `payload`.
  *
- * @returns `undefined` if no JSON value stands for the payload
+ * @returns `undefined` if the payload is not text
  */
 export function formatBasicEnvelope(
   { topic, payload, headers }: Pick<RawEvent, "topic" | "payload" | "headers">,

@@ -30,6 +30,8 @@ Deno.test("an event as JSON has its payload as a JSON value or a string, and as 
     ["12345678901234567890", '"payload":12345678901234567890'],
     ["1.0", '"payload":1.0'],
     ["null", '"payload":null'],
+    ["45e6789", '"payload":"45e6789"'],
+    ["[1e999]", '"payload":"[1e999]","payload_base64":"WzFlOTk5XQ=="'],
     ["\x1b\x7f\x9b\u061c\u202e\u2066", '"payload":"\\u001b\\u007f\\u009b\\u061c\\u202e\\u2066"'],
     ['{"\x9b": "\\\\"}', '"payload":{"\\u009b": "\\\\"},"payload_base64":"eyLCmyI6ICJcXCJ9"'],
     ['"red"', '"payload":"red","payload_base64":"InJlZCI="'],

@@ -52,7 +52,9 @@ Deno.test("property: a text is read as JSON exactly if JSON.parse takes it, afte
   await fc.assert(
     fc.property(texts, (text) => {
       const source = text.replace(/^\ufeff/, "");
-      assert.deepEqual(readPayload(text)?.json, tryOrUndefined(() => ({ value: JSON.parse(source) })));
+      const json = tryOrUndefined(() => ({ value: JSON.parse(source) }));
+      fc.pre(![Infinity, -Infinity].includes(json?.value));
+      assert.deepEqual(readPayload(text)?.json, json);
     }),
     { numRuns: 2000 },
   );

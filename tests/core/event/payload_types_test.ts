@@ -14,6 +14,10 @@ const CASES: readonly [type: string | undefined, payload: string | Uint8Array, v
   [undefined, "1.10", 1.1],
   [undefined, '"42"', "42"],
   [undefined, "red", "red"],
+  [undefined, "45e6789", "45e6789"],
+  [undefined, "-45e6789\n", "-45e6789\n"],
+  [undefined, "\ufeff45e6789", "\ufeff45e6789"],
+  [undefined, "[".repeat(600) + "]".repeat(600), "[".repeat(600) + "]".repeat(600)],
   [undefined, '["a\u2028b"]', ["a\u2028b"]],
   ["text/plain", "1.10", "1.10"],
   ["text/plain", "null", "null"],
@@ -25,6 +29,7 @@ const CASES: readonly [type: string | undefined, payload: string | Uint8Array, v
   ["application/json", '"red"', "red"],
   ["application/json", "{malformed", "{malformed"],
   ["application/json", "", ""],
+  ["application/json", "45e6789", "45e6789"],
   ["Application/LD+JSON; charset=utf-8", '{"n": 1}\n', { n: 1 }],
   ["image/png", Uint8Array.of(255, 0), null],
 ];

@@ -23,8 +23,8 @@ import { until } from "../../support/deadline.ts";
 import { ollie, succeed } from "../../support/ollie.ts";
 
 const MARK = { "content-type": "text/plain;charset=UTF-8" };
-const PLAIN_TEXTS = ["A1234", " costs", "", "{"];
-const JSON_TEXTS = ["12345", " 2.50", "null", '"red"', '"7"', '{"a": 1}\n', "1e999", "[".repeat(2000)];
+const PLAIN_TEXTS = ["A1234", " costs", "", "{", "45e6789", "[".repeat(2000)];
+const JSON_TEXTS = ["12345", " 2.50", "null", '"red"', '"7"', '{"a": 1}\n', "[1e999]"];
 const TEXTS = [...PLAIN_TEXTS, ...JSON_TEXTS];
 const LINES = TEXTS.map((payload) => `${JSON.stringify({ topic: "a", payload })}\n`).join("");
 

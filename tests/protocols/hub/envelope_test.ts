@@ -46,7 +46,7 @@ Deno.test("an envelope has a type, an id and a payload", () => {
   assert.throws(() => decodeEnvelopePayload({ type: "a", id: "", payload: null, payload_base64: "?" }), EnvelopeError);
 });
 
-Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes", () => {
+Deno.test("JSON that is nested too deeply for a reader's stack is sent as a string", () => {
   const nested = (depth: number) => "[".repeat(depth) + "]".repeat(depth);
   const quoted = `{"a":"\\"${"[".repeat(2000)}"}`;
   for (const text of [nested(100), quoted]) {
@@ -56,7 +56,7 @@ Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes"
   }
   for (const depth of [101, 501, 4000, 200_000]) {
     const sent = formatEnvelope(event("deep", nested(depth)));
-    assert.match(sent, /^\{"type":"deep","id":"","payload":null,"payload_base64":"/);
+    assert.equal(JSON.parse(sent).payload, nested(depth));
     assert.deepEqual(bytes(decodeEnvelopePayload(parseEnvelope(sent))), bytes(nested(depth)));
   }
   assert.throws(

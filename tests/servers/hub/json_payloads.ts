@@ -17,7 +17,7 @@ export const EDGE_VALUES: readonly unknown[] = [
 ];
 
 /** JSON that JavaScript would write in another way. */
-const EXACT_TEXTS = ["-0", "1.0", "1E400", "12345678901234567890", '{"b":[-0.0,1e-7],"1":9007199254740993}'];
+const EXACT_TEXTS = ["-0", "1.0", "[1E400]", "12345678901234567890", '{"b":[-0.0,1e-7],"1":9007199254740993}'];
 
 /** Any value that `JSON.stringify` keeps. */
 export const jsonValue: fc.Arbitrary<unknown> = fc.oneof(

@@ -10,7 +10,7 @@ import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 /**
  * Returns a payload as JSON: itself if it is read as JSON, and other text as a string.
  *
- * @returns `undefined` if it is not text, or is JSON that is too complex
+ * @returns `undefined` if it is not text
  */
 export function encodeChannelMessage(payload: Uint8Array, headers?: EventHeaders): string | undefined {
   const parsed = readPayload(payload, headers);

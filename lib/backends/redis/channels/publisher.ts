@@ -34,7 +34,7 @@ export class ChannelPublisher {
    * Publishes one event on the channel of its topic.
    *
    * @param topic a valid topic
-   * @throws {RefusedEventError} If the payload is binary or deeply nested.
+   * @throws {RefusedEventError} If the payload is binary.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array): Promise<Published> {
@@ -44,7 +44,7 @@ export class ChannelPublisher {
       throw new RefusedEventError(
         locateText(address.redacted, (bus) =>
           `cannot publish ${JSON.stringify(topic)} to ${bus}: ` +
-          `a channel carries no binary or deeply nested payload; use a stream, as in ${findAddressTemplate(address)}`),
+          `a channel carries no binary payload; use a stream, as in ${findAddressTemplate(address)}`),
       );
     }
     const event = this.unacknowledged.add(payload);

@@ -31,7 +31,7 @@ Deno.test("JSON with millions of parts is refused before it is parsed", () => {
     assert.equal(parsed, 0);
     // A string that may be such JSON is not parsed, either.
     const text = `[${"[],".repeat(1_100_000)}1]`;
-    assert(parse(`{"topic":"a","payload":"${text}"}`).payload === `"${text}"`);
+    assert(parse(`{"topic":"a","payload":"${text}"}`).payload === text);
     assert.equal(parsed, 1);
   } finally {
     JSON.parse = parseJson;
