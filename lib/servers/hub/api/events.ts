@@ -193,7 +193,8 @@ export const PUBLISH = {
   description: "The event keeps the headers `Content-Type`, `Traceparent`, `Tracestate` and `CE-*`, and each " +
     "`Ollie-Header-NAME` as `NAME`. It does not keep the content types that `curl -d` and `fetch` add by " +
     "themselves, except that of `fetch` for a text that looks like JSON. A webhook keeps more headers. Other query " +
-    "parameters become the header `query`, without credentials.\n\n" +
+    "parameters become the header `query`, without credentials. A request with its token in the URL or in Basic " +
+    "authentication counts as a webhook, whose options need a prefix, as in `ollie-ttl`.\n\n" +
     "In an outage, the request waits up to 30 seconds for the bus. After the error `unknown-outcome`, the event may " +
     "be stored. So send an `Idempotency-Key` if you will retry.",
   security: "publisher",
@@ -248,8 +249,8 @@ export const CHECK_WEBHOOK = {
   tag: "events",
   summary: "Check a webhook's URL, without publishing",
   description: "Some senders save a URL only if `GET` or `HEAD` gets 200. A `GET` counts as such a check if it " +
-    "has `token=` or Basic authentication, no header of a webhook, and no parameter that would " +
-    "become the header `query`. The hub checks neither token nor topic.",
+    "has `token=` or Basic authentication, no header of a webhook, and no other parameter than " +
+    "credentials and options such as `ollie-ttl`. The hub checks neither token nor topic.",
   security: "none",
   params: TOPIC_PATH,
   responses: { 200: { description: "A reminder to use `POST`.", content: TEXT_CONTENT } },

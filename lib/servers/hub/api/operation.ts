@@ -60,25 +60,44 @@ export type Input<Op> = {
     : never;
 };
 
+/** The names and values in the query of a URL. */
+export type QueryParameters = readonly (readonly [name: string, text: string])[];
+
+/** Returns the parameters in the query of a request. */
+export function readQuery({ url }: Request): QueryParameters {
+  return url.includes("?") ? [...new URL(url).searchParams] : [];
+}
+
 /**
  * Validates the parameters of a request.
  *
  * @param pathParameters the path parameters, already decoded by the router
+ * @param queryParameters the part of the query that is addressed to the hub. `@default all of it`
  * @throws {HttpError} If a parameter is unknown, missing, repeated or invalid.
  * @throws {BusError} If the path has an invalid topic or group.
  */
-export function parseInput<Op extends Operation>(operation: Op, request: Request, pathParameters: unknown): Input<Op>;
-export function parseInput({ params, query, headers }: Operation, request: Request, pathParameters: unknown): unknown {
+export function parseInput<Op extends Operation>(
+  operation: Op,
+  request: Request,
+  pathParameters: unknown,
+  queryParameters?: QueryParameters,
+): Input<Op>;
+export function parseInput(
+  { params, query, headers }: Operation,
+  request: Request,
+  pathParameters: unknown,
+  queryParameters?: QueryParameters,
+): unknown {
   return {
     params: params && v.parse(params, pathParameters),
-    query: query && parseQuery(query, request.url),
+    query: query && parseQuery(query, queryParameters ?? readQuery(request)),
     headers: headers && parseHeaders(headers, request.headers),
   };
 }
 
-function parseQuery(schema: ParameterSchema, url: string): unknown {
+function parseQuery(schema: ParameterSchema, parameters: QueryParameters): unknown {
   const values: Record<string, string | string[]> = Object.create(null);
-  for (const [name, text] of url.includes("?") ? new URL(url).searchParams : []) {
+  for (const [name, text] of parameters) {
     if (IGNORED_PARAMETERS.includes(name)) continue;
     const earlier = values[name];
     if (earlier === undefined) values[name] = isRepeatable(schema, name) ? [text] : text;

@@ -23,7 +23,7 @@ import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
 import { parseQueryOptions, QUERY_OPTIONS } from "./publish_query.ts";
-import { extractQuery, extractWebhookHeaders, hasWebhookHeader, QUERY_HEADER } from "./webhook_headers.ts";
+import { extractQuery, extractWebhookHeaders, isWebhookRequest, QUERY_HEADER } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
 
 /** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
@@ -56,11 +56,10 @@ export async function readPublishRequest(
   options: ReadPublishOptions,
 ): Promise<BatchEvent> {
   const { visitor, capabilities } = options;
-  const urlToken = readUrlToken(request);
   // Deno sorts the headers for each pass over them.
   const fields = [...request.headers];
-  const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
-  const { headers: optionHeaders, ...timing } = parseQueryOptions(query, isWebhook);
+  const isWebhook = isWebhookRequest(request, fields);
+  const { headers: optionHeaders, ...timing } = parseQueryOptions(query);
   // Refuse at once a topic that no signature would allow.
   if (params !== undefined) visitor.checkPublish(params, true);
   const contentType = request.headers.get("content-type") ?? "";
@@ -71,8 +70,8 @@ export async function readPublishRequest(
     verifiedScheme = await visitor.verifySignature(request.headers, sent);
   });
   // On a hub without tokens, `?token=any` is not a secret, and a value such as "Germany" must stay.
-  const token = visitor.name === undefined ? undefined : urlToken || readHeaderToken(request);
-  // A webhook also keeps the options, since its sender may have its own meaning for such a name, or sign the URL.
+  const token = visitor.name === undefined ? undefined : readUrlToken(request) || readHeaderToken(request);
+  // A webhook also keeps the options, since its sender may sign the URL.
   const sentQuery = extractQuery(request.url, token, isWebhook ? [] : QUERY_OPTIONS);
   const sent = isWebhook
     ? extractWebhookHeaders(fields, sentQuery, token, verifiedScheme !== undefined)
@@ -91,7 +90,7 @@ export async function readPublishRequest(
   const recurrence = resolveRecurrence(resolvedTopic, timing);
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
-    throw new HttpError(400, "cannot publish a webhook on a schedule: each delivery is published once; remove cron=");
+    throw new HttpError(400, "cannot publish a webhook on a schedule: each delivery is published once; remove ollie-cron=");
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
   const validHeaders = normalizeHeaders(resolvedTopic, { ...marked, ...optionHeaders });

@@ -7,7 +7,7 @@ import { HttpError } from "../../../platform/network/http_error.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
 import { createJsonResponse } from "../../http/json_response.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
-import { type Input, type Operation, parseInput } from "../api/operation.ts";
+import { type Input, type Operation, parseInput, type QueryParameters } from "../api/operation.ts";
 import type { Output } from "../api/schemas.ts";
 import type { GenericSchema } from "../api/valibot.ts";
 import type { TextSocket } from "../transports/socket.ts";
@@ -39,11 +39,11 @@ export class Router {
   /** Adds an operation that needs no token, or whose handler checks the token before it calls `parse`. */
   addUnauthenticated<Op extends Operation>(
     operation: Op,
-    handle: (context: Context, parse: () => Input<Op>) => Reply,
+    handle: (context: Context, parse: (query?: QueryParameters) => Input<Op>) => Reply,
   ): void {
     this.#handlers.set(
       operation,
-      (context) => handle(context, () => parseInput(operation, context.req.raw, context.req.param())),
+      (context) => handle(context, (query) => parseInput(operation, context.req.raw, context.req.param(), query)),
     );
   }
 

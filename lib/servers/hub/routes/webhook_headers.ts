@@ -16,6 +16,7 @@ import {
 } from "../../../core/event/headers.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
+import { readUrlToken } from "../../../protocols/credentials.ts";
 import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
 
 /** The header with the query of the URL. */
@@ -55,6 +56,15 @@ const RESERVED_PREFIX = /^(?:ollie|nats)-/;
 
 /** Maximum characters of the kept headers. The rest is for the name of the publisher. */
 const MAX_CHARACTERS = MAX_HEADER_CHARACTERS - 1024;
+
+/**
+ * Whether a request is a webhook: its token is in the URL or in Basic authentication, or its headers show it.
+ *
+ * @param headers the headers of the request, if the caller has listed them
+ */
+export function isWebhookRequest(request: Request, headers: readonly HttpHeader[] = [...request.headers]): boolean {
+  return readUrlToken(request) !== undefined || hasWebhookHeader(headers);
+}
 
 /** Whether the headers of a request show that it is a webhook. */
 export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {

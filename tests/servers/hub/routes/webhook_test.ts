@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import { DirectoryBus } from "../../../../lib/backends/directory/directory_bus.ts";
+import { TTL_HEADER } from "../../../../lib/core/event/headers.ts";
 import { createHubHandler, type HubTransport, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
@@ -116,7 +117,7 @@ Deno.test("a page is not asked for a password, and the one that it sends for a p
 for (const transport of ["deno", "ws"] as const) {
   Deno.test(`a check of a URL gets the same 200 for any token and topic, on ${transport}`, async () => {
     await using hub = await served(transport);
-    const targets = [PLAIN, GITHUB, "/pub/hook.a?token=unknown", "/pub/a..b?token=all-t0ken&due=never"];
+    const targets = [PLAIN, GITHUB, "/pub/hook.a?token=unknown", "/pub/a..b?token=all-t0ken&ollie-due=never"];
     for (const [method, text] of [["GET", "nothing was published; use POST\n"], ["HEAD", ""]]) {
       for (const target of targets) {
         for (const headers of [{}, basic("any:plain+t0ken"), basic("any:unknown")]) {
@@ -162,7 +163,7 @@ for (const transport of ["deno", "ws"] as const) {
       await hub.post(GITHUB, { ...signedByGitHub("1", "a"), ...copies }),
       await hub.post(GITHUB, signedByGitHub("2", "b")),
       await hub.post(GITHUB, { origin: "https://example.org" }),
-      await hub.post(`${GITHUB}&due=never`),
+      await hub.post(`${GITHUB}&ollie-due=never`),
       await hub.post("/pub/a..b?token=github-t0ken"),
       await hub.post("/nowhere?token=github-t0ken"),
       await hub.post("/pub/color?token=github-t0ken"),
@@ -226,7 +227,7 @@ Deno.test("a signature covers the bytes that were sent", async () => {
 Deno.test("a signed webhook cannot recur, also without a delivery id", async () => {
   await using hub = await served();
   const { "x-github-delivery": _, ...signature } = signedByGitHub("1", "a");
-  const { status, text } = await hub.post(`${GITHUB}&cron=0 0 1 1 *`, signature);
+  const { status, text } = await hub.post(`${GITHUB}&ollie-cron=0 0 1 1 *`, signature);
   assert.deepEqual([status, text.split(":")[0]], [400, "cannot publish a webhook on a schedule"]);
 });
 
@@ -236,7 +237,7 @@ Deno.test("a token with a secret cannot publish without a signature in another w
   const cloudEvent = JSON.stringify({ specversion: "1.0", id: "1", source: "/", type: "hook.a" });
   const responses = [
     await hub.post("/pub/hook.a", login),
-    await hub.post("/pub/hook.a?due=1h", basic(":github-t0ken")),
+    await hub.post("/pub/hook.a?ollie-due=1h", basic(":github-t0ken")),
     await hub.post("/pub/hook.a", { cookie: `ollie-${new URL(hub.hub.url).port}=github-t0ken` }),
     await hub.post("/pub", { ...login, "ce-type": "hook.a" }),
     await hub.post("/pub", { ...login, "content-type": "application/cloudevents+json" }, cloudEvent),
@@ -326,6 +327,44 @@ Deno.test("an event keeps the query of a webhook in its order and encoding", asy
   assert.equal((await hub.headersOfLast()).query, `kind=payment&${rest}`);
 });
 
+Deno.test("what a sender appends to the URL of a webhook is data, also under the name of an option", async () => {
+  await using bus = new RecordingBus();
+  await using hub = await createHubHandler(bus, { anonymous: true });
+  const queries = ["ttl=1", "ttl_ms=1", "due=2099-01-01", "priority=high", "retain=true", "cron=@daily", "tz=a&tz=b"];
+  const senders = [["token=any&", {}], ["", basic("any:any")], ["", { "x-shop-event": "paid" }]] as const;
+  for (const [start, headers] of senders) {
+    for (const query of queries) {
+      const response = await hub(new Request(`http://localhost/pub/n?${start}${query}`, { method: "POST", headers }));
+      assert.equal(response.status, 200, await response.text());
+      const { headers: kept = {}, ttlMs, due, cron } = bus.options.pop() ?? {};
+      assert.deepEqual([kept.query, kept.retain, ttlMs, due, cron], [query, ...Array(4).fill(undefined)]);
+    }
+  }
+});
+
+Deno.test("an option with the prefix applies to a webhook and to any other request", async () => {
+  await using hub = await served();
+  const options = "ollie-ttl=1h&ollie-retain=true";
+  const batch = { "content-type": "application/x-ndjson" };
+  const requests = [
+    [`${PLAIN}&${options}&ttl=1&retain=false`, {}, `${options}&ttl=1&retain=false`],
+    [`/pub/hook.a?${options}&n=1`, bearer("all-t0ken"), "n=1"],
+    ["/pub?token=plain+t0ken&ttl=1h&ollie-retain=true", batch, undefined],
+  ] as const;
+  for (const [target, headers, query] of requests) {
+    assert.equal((await hub.post(target, headers, '{"topic":"hook.a","payload":1}')).status, 200);
+    const kept = await hub.headersOfLast();
+    assert.deepEqual([kept[TTL_HEADER], kept.retain, kept.query], ["3600000", "true", query]);
+  }
+});
+
+Deno.test("a wrong option with the prefix is refused", async () => {
+  await using hub = await served();
+  assert.match((await hub.post(`${PLAIN}&ollie-delay=1h`)).text, /^unknown parameter "ollie-delay"; use ollie-due=, /);
+  assert.match((await hub.post(`${PLAIN}&ollie-ttl=soon`)).text, /^ttl= takes a length of time /);
+  assert.deepEqual(await hub.stored(), []);
+});
+
 Deno.test("an event has no credential of a query", async () => {
   await using hub = await served();
   const credentials = `%74oken=x api_key=x apiKey=x Password=x pass=x hub.verify_token=x client_secret=x plain+t0ken
@@ -377,7 +416,8 @@ Deno.test("a GET with data in its URL is not taken for a check", async () => {
   await using bus = new RecordingBus();
   await using hub = await createHubHandler(bus, { anonymous: true });
   const get = async (query: string) => (await hub(new Request(`http://localhost/pub/n?token=any&${query}`))).status;
-  assert.deepEqual([await get("due=10m"), await get("hub.challenge=1"), await get("order=5")], [200, 200, 405]);
+  const queries = ["ollie-due=10m", "hub.challenge=1", "order=5", "due=10m"];
+  assert.deepEqual(await Promise.all(queries.map(get)), [200, 200, 405, 405]);
 });
 
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
@@ -450,7 +490,7 @@ Deno.test("a delivery is published once in four days", async () => {
 Deno.test("a delayed webhook is stored once, also when its retry comes after it was due", async () => {
   await using hub = await served();
   for (let n = 0; n < 2; n++) {
-    await hub.post("/pub/hook.a?due=2020-01-01T00:00Z", { ...bearer("all-t0ken"), "webhook-id": "a" });
+    await hub.post("/pub/hook.a?ollie-due=2020-01-01T00:00Z", { ...bearer("all-t0ken"), "webhook-id": "a" });
   }
   assert.deepEqual(await hub.stored(), ["1"]);
 });
@@ -484,7 +524,7 @@ Deno.test("each body with the same delivery id is delayed once", async () => {
   await using hub = await served();
   const ids: string[] = [];
   for (const body of ["one", "two", "one"]) {
-    const { text } = await hub.post("/pub/hook.a?due=1h", { ...bearer("all-t0ken"), "webhook-id": "a" }, body);
+    const { text } = await hub.post("/pub/hook.a?ollie-due=1h", { ...bearer("all-t0ken"), "webhook-id": "a" }, body);
     ids.push(JSON.parse(text).id);
   }
   assert.deepEqual(ids.map((id) => ids.indexOf(id)), [0, 1, 0]);
