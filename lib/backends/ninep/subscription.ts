@@ -10,6 +10,7 @@ import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
 import { estimateQueuedBytes, type EventOrError } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { enforcePayloadLimit } from "../../core/event/payload.ts";
+import { escapeFilter } from "../../core/filter/foreign_wildcard.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import { parseGap, toBusError } from "../../protocols/ninep/bus_error.ts";
@@ -141,7 +142,7 @@ export class NinepSubscription extends RemoteSubscription {
   /** Requests the first events, or those after the received ones. */
   async #sendRequest(file: RemoteFile): Promise<void> {
     const { filters, address, options: { from = "now", until, includeExpired } } = this.#options;
-    const words = [...filters, "payload=base64"];
+    const words = [...filters.map(escapeFilter), "payload=base64"];
     words.push(...formatStartWords(this.#receivedPosition === undefined ? from : { after: this.#receivedPosition }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
     if (this.#endPosition !== undefined) words.push(`end=${this.#endPosition}`);

@@ -6,6 +6,7 @@
 import { findBackend } from "../../backends/registry.ts";
 import type { BusLocation } from "../../core/bus/backend.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
+import { escapeFilter } from "../../core/filter/foreign_wildcard.ts";
 import { link } from "../../core/link/link.ts";
 import { caller } from "../../platform/files/trust.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -73,7 +74,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkShared(from);
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
-  const filter = parseFilters(values.event);
+  const filter = parseFilters(values.event).map(escapeFilter);
   const cursorOptions = parseCursor(values);
   const sync = parseSync(values, findBackend(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);

@@ -5,7 +5,6 @@
  */
 import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
-import { explainForeignWildcard } from "../../core/filter/foreign_wildcard.ts";
 import { createChunkEscaper, toPrintable } from "../../platform/encoding/printable.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ConnectionLostError } from "../../protocols/ninep/address.ts";
@@ -110,9 +109,7 @@ const ACTIONS: Readonly<Record<ActionName, Action>> = {
   },
   rdwrs: async (client, path, onMissed) => {
     await using file = await client.open(path, "readwrite");
-    const request = await readInput();
-    if (/(^|\/)event(\.json)?$/.test(path)) warnOfForeignWildcards(request);
-    await writeRequest(file, request);
+    await writeRequest(file, await readInput());
     await printAll(file, onMissed);
   },
   ls: async (client, path) => {
@@ -164,13 +161,6 @@ export async function run(args: readonly string[]): Promise<number> {
 function readBusAddress(): string | undefined {
   const address = readOptionalEnv(BUS_VARIABLE);
   return address !== undefined && ninep.pattern.test(address) ? address : undefined;
-}
-
-/** Warns of the wildcards of other programs in a request for events. The server gets the request as it is. */
-function warnOfForeignWildcards(request: Uint8Array): void {
-  for (const hint of new TextDecoder().decode(request).split(/\s+/).map(explainForeignWildcard)) {
-    if (hint !== undefined) logLine("ollie 9p", hint);
-  }
 }
 
 /** Writes a request in one piece. Otherwise, the server would take the parts of a filter for two filters. */

@@ -2,8 +2,7 @@
  * Detects the wildcards of other programs.
  *
  * `color/#` and `color*` are valid filters that match only themselves. A user nearly always means a pattern, and would
- * wait for ever, or erase nothing. So the command line and the rules of retention refuse them, unless a backslash comes
- * first.
+ * wait for ever, or erase nothing. So the interfaces refuse them, unless a backslash comes first.
  *
  * @module
  */
@@ -23,11 +22,28 @@ export function unescapeFilter(text: string): string {
 }
 
 /**
+ * Reads a filter of a program, as {@linkcode unescapeFilter} does. But its id is data, such as a search term, and may
+ * have any character.
+ *
+ * @throws {FilterError} If it has a wildcard of another program before its id, and is not escaped.
+ */
+export function unescapeProgramFilter(text: string): string {
+  if (!/[*+#]/.test(text)) return text;
+  const [beforeId] = text.split(/(?<=:)/, 1);
+  return text.startsWith("\\") || explainForeignWildcard(beforeId) !== undefined ? unescapeFilter(text) : text;
+}
+
+/** Returns the text that {@linkcode unescapeFilter} and {@linkcode unescapeProgramFilter} read as a filter. */
+export function escapeFilter(filter: string): string {
+  return explainForeignWildcard(filter.replace(/^\\+/, "")) === undefined ? filter : `\\${filter}`;
+}
+
+/**
  * Explains a filter that has a wildcard of MQTT or of a shell.
  *
  * @returns the mistake and the right filter; `undefined` if there is no such wildcard
  */
-export function explainForeignWildcard(filter: string): string | undefined {
+function explainForeignWildcard(filter: string): string | undefined {
   const describeMistake = (wildcard: string) =>
     `in the filter ${JSON.stringify(filter)}, ${wildcard} is not a wildcard`;
   const levels = filter.split(/[./]/);

@@ -34,6 +34,7 @@ import type { DurableOptions } from "../bus/subscription/durable.ts";
 import type { RawEvent } from "../event/event.ts";
 import { addTtlHeader, isExpired } from "../event/headers.ts";
 import { sanitizeTopic } from "../event/topic.ts";
+import { unescapeProgramFilter } from "../filter/foreign_wildcard.ts";
 import { SourceReader } from "./source_reader.ts";
 import { Transfers } from "./transfers.ts";
 
@@ -138,6 +139,7 @@ export async function link(
   options: LinkOptions = {},
 ): Promise<Link> {
   checkOptions("link two buses", options, RULES);
+  const filter = [options.filter ?? ">"].flat().map(unescapeProgramFilter);
   const source = toLinkEnd(from, "the source bus");
   const target = toLinkEnd(to, "the target bus");
   const stop = new AbortController();
@@ -151,7 +153,7 @@ export async function link(
   }
   const { promise: ready, resolve: onReady } = Promise.withResolvers<void>();
   const { log, onLoss = log } = guardCallbacks(options);
-  const running = copyAll(source, target, { ...options, signal, log, onLoss, onReady });
+  const running = copyAll(source, target, { ...options, filter, signal, log, onLoss, onReady });
   await Promise.race([ready, running]);
   // Since the race, a rejection of `running` counts as handled, and could be lost. So return a new promise. If the
   // caller does not handle its rejection, the program ends.

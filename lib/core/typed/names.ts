@@ -6,6 +6,7 @@
  */
 import { checkTopic, eventNameToTopic, type TypeAndId, typeAndIdToTopic } from "../event/topic.ts";
 import { checkFilter, isLiteral, toFilterList } from "../filter/filter.ts";
+import { unescapeProgramFilter } from "../filter/foreign_wildcard.ts";
 import type { Received } from "./received.ts";
 
 /** The declaration of one type of event: it has no value, a value, or an id and a value. */
@@ -188,17 +189,19 @@ export function nameToTopic(name: AnyName): string {
 /**
  * Returns the filter of a name, or of a pattern with wildcards.
  *
- * @throws {FilterError} If the filter is invalid.
+ * @throws {FilterError} If the filter is invalid, or has a wildcard of another program.
  * @throws {TypeError} If the name is neither a string nor a type with an id.
  */
 export function nameToFilter(name: AnyName): string {
-  const filter = typeof name !== "string"
-    ? typeAndIdToTopic(checkTypeAndId(name))
-    : isLiteral(name)
-    ? eventNameToTopic(name)
-    : name;
+  const filter = typeof name === "string"
+    ? patternToFilter(unescapeProgramFilter(name))
+    : typeAndIdToTopic(checkTypeAndId(name));
   checkFilter(filter);
   return filter;
+}
+
+function patternToFilter(pattern: string): string {
+  return isLiteral(pattern) ? eventNameToTopic(pattern) : pattern;
 }
 
 /** Returns the filters of one name or several, as {@linkcode nameToFilter} does. */

@@ -17,6 +17,7 @@ import { checkOptions, isRecord, type OptionRules, SIGNAL, TEXT } from "../../pl
 import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
 import { isIdempotencyKey, isKeyForMs, KEY_FOR_RANGE, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
+import { findIntendedOption } from "../bus/subscription/near_misses.ts";
 import { isPriority, normalizeHeaders, PRIORITY_RANGE, RETAIN_HEADER } from "../event/headers.ts";
 import type { BatchWorkOptions, PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
 
@@ -64,6 +65,13 @@ export const SUBSCRIBE_RULES: OptionRules<SubscribeOptions> = {
   signal: SIGNAL,
   onGap: FUNCTION,
 };
+
+/** Returns the option of a subscription that an unknown name probably means. Here, `from` names each kind of start. */
+export function findSubscribeOption(name: string): keyof SubscribeOptions | undefined {
+  const intended = findIntendedOption(name)?.name;
+  if (intended === undefined || intended === "topic") return undefined;
+  return intended === "until" ? intended : "from";
+}
 
 export const WORK_RULES: OptionRules<WorkOptions> = {
   concurrency: { ...acceptIntegers(1), accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 1 },

@@ -71,6 +71,9 @@ const OWN_FIELDS = ["type", "id", "payload", "ref", "follows", "age_ms"];
 /** An envelope with `at` and `time` is one that the hub sent. A client that publishes it again publishes a new event. */
 const DELIVERY_FIELDS = ["type", "id", "payload", "at", "time", "original_time"];
 
+/** The options of a `__subscribe` whose loss its client would not notice, if it wrote them beside the payload. */
+const PERIOD_FIELDS = ["replay", "since", "after", "until"];
+
 /** The error for a text that is not an envelope. The message names the reason. */
 export class EnvelopeError extends Error {
   /** `"EnvelopeError"`. */
@@ -135,6 +138,8 @@ export function parseEnvelope(text: string): Envelope {
     envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawField(text, "ref")));
   }
   if (!isControl(envelope)) addEventFields(envelope, fields);
+  const misplaced = type === "__subscribe" ? PERIOD_FIELDS.find((name) => name in fields) : undefined;
+  if (misplaced !== undefined) refuseField(misplaced, 'is beside the payload; write it beside "topic"', envelope.ref);
   if (isInterpretedByHub && fields.id === "" && Object.keys(fields).length === 3) envelope.isBasic = true;
   return envelope;
 }

@@ -5,10 +5,12 @@
  */
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
+import { findIntendedOption } from "../../core/bus/subscription/near_misses.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { eventNameToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
 import type { Steps } from "../../platform/async/steps.ts";
+import { quoteStart } from "../../platform/runtime/options.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
 import { readFields } from "./message.ts";
 
@@ -46,7 +48,12 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): Steps<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isBasic);
-  const { topic, after, before, replay, since, until, end, text, via = false } = readFields<"__subscribe">(payload);
+  const fields = readFields<"__subscribe">(payload);
+  for (const name in fields) {
+    refuseNearMiss(name);
+    yield;
+  }
+  const { topic, after, before, replay, since, until, end, text, via = false } = fields;
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const echoedTopic = typeof topic === "string" ? topic : filters;
@@ -76,6 +83,13 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false)
     texts,
     end: end === undefined ? end : parsePosition("end", end),
   };
+}
+
+/** Refuses a field that is meant as an option. Other unknown fields may be the client's own. */
+function refuseNearMiss(name: string): void {
+  const intended = findIntendedOption(name);
+  if (intended === undefined || intended.name === name) return;
+  throw new EnvelopeError(`${quoteStart(name)} is unknown; write "${intended.name}", which takes ${intended.expected}`);
 }
 
 /** Returns a field as the text of an option. A number in a string keeps its quotes, and so is refused. */

@@ -5,8 +5,10 @@
  */
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
+import { findIntendedOption } from "../../core/bus/subscription/near_misses.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { toFilterList } from "../../core/filter/filter.ts";
+import { unescapeProgramFilter } from "../../core/filter/foreign_wildcard.ts";
 import { Errno, NinepError } from "./error.ts";
 
 /** The request of one fid. */
@@ -67,6 +69,7 @@ export function parseRequest(text: string): EventRequest {
   if (words.length === 0) {
     throw createInvalidRequestError("the request is empty: write filters, such as > for every event");
   }
+  words.forEach(refuseNearMiss);
   const firstOption = words.findIndex(isOption);
   const [filters, optionWords] = firstOption < 0
     ? [words, []]
@@ -89,7 +92,16 @@ export function parseRequest(text: string): EventRequest {
   };
   const format = { base64: isSet("payload", "base64"), reportsPosition: isSet("tell", "position") };
   const period = { from, until, end: options.get("end"), includeExpired: isSet("expired", "include") };
-  return { filters: toFilterList(filters.length > 0 ? filters : ">"), ...period, ...format };
+  return { filters: toFilterList(filters.length > 0 ? filters.map(unescapeProgramFilter) : ">"), ...period, ...format };
+}
+
+/** Refuses a word that is meant as an option, and would be taken for a filter. */
+function refuseNearMiss(word: string): void {
+  const name = /^[\w-]+(?==)/.exec(word)?.[0];
+  const intended = name === undefined || isOption(word) ? undefined : findIntendedOption(name);
+  if (intended === undefined) return;
+  const remedy = intended.name === "topic" ? "the filter alone" : `${intended.name}=, which takes ${intended.expected}`;
+  throw createInvalidRequestError(`${name}= is unknown; write ${remedy}`);
 }
 
 /**

@@ -4,6 +4,7 @@
  * @module
  */
 import { toFilterList } from "../../core/filter/filter.ts";
+import { unescapeProgramFilter } from "../../core/filter/foreign_wildcard.ts";
 import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../core/work/fields.ts";
 import type { JobAction } from "../../core/work/job.ts";
 import type { WorkRequest } from "../../core/work/work.ts";
@@ -32,7 +33,7 @@ export function parseWorkRequest(line: string): WorkFileRequest {
   for (const [word, name, value] of line.matchAll(WORD_PATTERN)) {
     if (name === undefined && !/^[a-z-]+=$/.test(word)) {
       if (Object.keys(options).length > 0) throw createMisplacedWordError(word);
-      filters.push(unquote(value));
+      filters.push(unescapeProgramFilter(unquote(value)));
     } else if (OPTION_NAMES.includes(name) || word === "payload=base64") {
       options[name] = unquote(value);
     } else {

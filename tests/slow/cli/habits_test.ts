@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
-import { OLLIE, ollie, Running, startServer, succeed } from "../../support/ollie.ts";
+import { ollie, succeed } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
@@ -118,15 +118,6 @@ Deno.test("ollie events ends the line of an event that is too long for memory", 
   const long = "x".repeat(MAX_PAYLOAD_BYTES + 1);
   for (const stdin of [long, `${long}\n`]) await ollie(["pub", "--max-payload", "11M", directory.path], { stdin });
   assert(await succeed("events", directory.path) === `${long}\n${long}\n`);
-});
-
-Deno.test("ollie 9p warns of a wildcard of MQTT in a request for events", async () => {
-  const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", "mem:");
-  await using _server = running;
-  await using reader = new Running([...OLLIE, "9p", "-a", address, "rdwrs", "event"]);
-  await reader.write("color/#\n");
-  await reader.closeInput();
-  assert.match(await reader.stderr.next() ?? "", /# is not a wildcard.*; write 'color\.>'$/);
 });
 
 Deno.test("a client without a token learns where to write one", async () => {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { findIntendedOption } from "../../../core/bus/subscription/near_misses.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { quoteStart } from "../../../platform/runtime/options.ts";
 import type { Method } from "../../http/app.ts";
@@ -119,16 +120,19 @@ function formatQueryIssue(schema: ParameterSchema, { path, message }: v.GenericI
   const names = Object.keys(schema.entries);
   const name = String(path?.[0].key);
   const value = path?.at(-1)?.value;
-  if (!names.includes(name)) {
-    const remedy = names.length === 0 ? "this path has none" : `use ${names.join("=, ")}=`;
-    return `unknown parameter ${JSON.stringify(name)}; ${remedy}`;
-  }
+  if (!names.includes(name)) return `unknown parameter ${JSON.stringify(name)}; ${suggestParameter(name, names)}`;
   if (value === undefined) return `${name}= is missing; add ?${name}=${name.toUpperCase()}`;
   if (Array.isArray(value)) {
     const repeatable = names.find((name) => isRepeatable(schema, name));
     return `${name}= is there more than once; ${repeatable ? `only ${repeatable}= can be repeated` : "write it once"}`;
   }
   return `${name}= takes ${message}, not ${quoteStart(String(value))}`;
+}
+
+function suggestParameter(unknownName: string, names: readonly string[]): string {
+  const intended = findIntendedOption(unknownName);
+  if (intended && names.includes(intended.name)) return `write ${intended.name}=, which takes ${intended.expected}`;
+  return names.length === 0 ? "this path has none" : `use ${names.join("=, ")}=`;
 }
 
 function parseHeaders(schema: ParameterSchema, headers: Headers): unknown {

@@ -5,6 +5,7 @@
  */
 import { encodeEventJson } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
+import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { createUncachedResponse } from "../../http/app.ts";
@@ -24,9 +25,10 @@ const COMMA = utf8.encode(",");
  */
 export async function serveHistory(
   context: RequestContext,
-  { params: { filter }, query }: Input<typeof GET_HISTORY>,
+  { params, query }: Input<typeof GET_HISTORY>,
 ): Promise<Response> {
   const { before, limit, payload } = query;
+  const filter = unescapeProgramFilter(params.filter);
   const { events, hasMore, unreadable } = await readPage(filter, { before, limit }, context);
   // A response would keep a text beside its bytes, until the client has read them.
   const page = concatBytes([

@@ -8,6 +8,7 @@
  */
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
+import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
 import { isAnswer, type JobLease, type LeaseAction, type RawJob } from "../../../core/work/job.ts";
 import type { WorkRequest } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
@@ -64,8 +65,9 @@ export class HttpJobs {
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
     const { request, group, bus, visitor, responses } = context;
-    const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
+    const { filter, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
     const { backoff: backoffMs, grace: graceMs, "group-limit": limit, "limit-per-id": limitPerId, ...options } = fields;
+    const filters = filter?.map(unescapeProgramFilter);
     const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limit, limitPerId } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= this.#maxLeases) {

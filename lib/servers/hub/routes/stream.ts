@@ -8,6 +8,7 @@ import type { Position, StartPosition } from "../../../core/bus/position/positio
 import { parsePeriod } from "../../../core/bus/subscription/period.ts";
 import type { PayloadEncoding } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
+import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
@@ -179,7 +180,7 @@ function resolveStreamRequest(
   }
   checkPeriod(from, until);
   return {
-    filters: toFilterList(filters),
+    filters: toFilterList(filters.map(unescapeProgramFilter)),
     from: from ?? "now",
     until: wait === 0 ? "now" : until,
     limit,
