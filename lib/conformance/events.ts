@@ -209,14 +209,17 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { time: "yesterday" }],
   ["headers", { via: ["nowhere"] }],
   ["deduplication", { key: "" }],
+  ["deduplication", { key: "a\0b" }],
   ["lastingKeys", { keyForMs: 60_000 }],
   ["lastingKeys", { key: "k", keyForMs: 0 }],
   ["lastingKeys", { key: "k", keyForMs: 366 * 86_400_000 }],
   ["lastingKeys", { key: "k", keyForMs: 60_000, due: "2100-01-01T00:00:00Z" }],
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
+  ["producers", { producer: { id: "a\0b", sequence: 0, oldest: 0 } }],
   ["expiry", { ttlMs: -1 }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
+  ["scheduling", { cron: "0 3 * * *\0", timeZone: "UTC" }],
 ];
 
 /** Tests that the capabilities of a backend are true. */

@@ -53,7 +53,13 @@ export const LEDGER_SCHEMA: readonly string[] = [
 const SELECT_KEY = `SELECT id FROM keys WHERE topic = ? AND name = ?
   AND ? BETWEEN added - max(expires - added, ${MAX_SKEW_MS}) AND expires`;
 
-const DELETE_KEY = "DELETE FROM keys WHERE topic = ? AND name = ?";
+/** The name of a key as bytes. Earlier versions have stored names with a NUL, at which Deno would cut the text. */
+const WHOLE_NAME = "CAST(name AS BLOB)";
+
+const DELETE_KEY = "DELETE FROM keys WHERE topic = ? AND name = CAST(? AS TEXT)";
+
+/** The keys that a move copies. No publisher can repeat one with a NUL. */
+export const MOVED_KEYS = "keys WHERE instr(name, char(0)) = 0";
 
 const COUNT_KEYS = "SELECT total(count) AS count FROM key_counts WHERE user = ? AND until >= ?";
 
@@ -223,8 +229,8 @@ export function sweepKeys(sql: Sqlite, limit: number): boolean {
 
 /** Removes the keys that have expired first. Returns their number. */
 function removeExpiredKeys(sql: Sqlite, now: number, limit: number): number {
-  const keys = sql.allArrays<[string, string]>(
-    "SELECT topic, name FROM keys WHERE expires < ? LIMIT ? + 0",
+  const keys = sql.allArrays<[string, Uint8Array]>(
+    `SELECT topic, ${WHOLE_NAME} FROM keys WHERE expires < ? LIMIT ? + 0`,
     now,
     limit,
   );
@@ -243,11 +249,12 @@ export function* eraseKeys(
   isStored: (id: string) => boolean,
   pageSize: number,
 ): Generator<() => void> {
-  const select = `SELECT topic, name, id FROM keys WHERE (topic, name) > (?, ?) ORDER BY topic, name LIMIT ${pageSize}`;
-  for (let after: readonly string[] | undefined = ["", ""]; after !== undefined;) {
-    const start: readonly string[] = after;
+  const select = `SELECT topic, ${WHOLE_NAME}, id FROM keys WHERE (topic, name) > (?, CAST(? AS TEXT))
+    ORDER BY topic, name LIMIT ${pageSize}`;
+  for (let after: readonly (string | Uint8Array)[] | undefined = ["", ""]; after !== undefined;) {
+    const start: readonly (string | Uint8Array)[] = after;
     yield () => {
-      const page = sql.allArrays<[topic: string, name: string, id: string]>(select, ...start);
+      const page = sql.allArrays<[topic: string, name: Uint8Array, id: string]>(select, ...start);
       for (const [topic, name, id] of page) if (isErased(topic) && !isStored(id)) sql.run(DELETE_KEY, topic, name);
       after = page.at(pageSize - 1)?.slice(0, 2);
     };

@@ -108,10 +108,12 @@ export class Producers {
     this.recent.clear();
   }
 
-  /** Returns the rows that the table would have after {@linkcode save}, in their order. */
+  /** Returns the rows that the table would have after {@linkcode save}, in their order, for a move. */
   list(): SavedProducer[] {
+    // Earlier versions have stored ids with a NUL, which no producer can use any more.
+    const select = "SELECT * FROM producers WHERE instr(id, char(0)) = 0 ORDER BY rowid";
     return [
-      ...this.sql.all<SavedProducer>("SELECT * FROM producers ORDER BY rowid").filter(({ id }) => !this.recent.has(id)),
+      ...this.sql.all<SavedProducer>(select).filter(({ id }) => !this.recent.has(id)),
       ...this.recent.entries().map(([id, progress]) => ({ id, saved: Date.now(), progress: formatProgress(progress) })),
     ];
   }

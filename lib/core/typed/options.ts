@@ -16,7 +16,7 @@ import {
 import { checkOptions, isRecord, type OptionRules, SIGNAL, TEXT } from "../../platform/runtime/options.ts";
 import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
-import { isIdempotencyKey, isKeyForMs, KEY_FOR_RANGE, MAX_KEY_CHARACTERS } from "../bus/publish/options.ts";
+import { isIdempotencyKey, isKeyForMs, KEY_CHARACTERS, KEY_FOR_RANGE } from "../bus/publish/options.ts";
 import { findIntendedOption } from "../bus/subscription/near_misses.ts";
 import { isPriority, normalizeHeaders, PRIORITY_RANGE, RETAIN_HEADER } from "../event/headers.ts";
 import type { BatchWorkOptions, PublishOptions, SubscribeOptions, WorkOptions } from "./bus.ts";
@@ -24,7 +24,7 @@ import type { BatchWorkOptions, PublishOptions, SubscribeOptions, WorkOptions } 
 /** GraphQL Yoga takes the id as an argument of its own. Here, the next argument then counts as the options. */
 export const ID_HINT = 'an id belongs in the name, as in "type:id" or { type, id }';
 
-export const KEY_RULE = { expected: `a string of 1 to ${MAX_KEY_CHARACTERS} characters`, accepts: isIdempotencyKey };
+export const KEY_RULE = { expected: `a string of ${KEY_CHARACTERS}`, accepts: isIdempotencyKey };
 
 const PUBLISH_RULES: OptionRules<PublishOptions> = {
   key: KEY_RULE,

@@ -135,6 +135,13 @@ export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | 
   history: ["history", createIntegerSyntax(0)],
 };
 
+/** A text by which a store finds a row. At a NUL, a text from SQLite would end. */
+const NAME: Syntax<string> = {
+  expected: "at most 64 characters other than NUL",
+  parse: (text) => text.length <= 64 && !text.includes("\0") ? text : undefined,
+  format: String,
+};
+
 /** The arguments of the actions on a job. */
 export const ACTION_FIELDS: FieldTable<
   { delayMs: number; reason: string; text: string; skipped: number; batch: string; leaseMs: number; secret: string }
@@ -143,9 +150,9 @@ export const ACTION_FIELDS: FieldTable<
   reason: ["reason", createStringSyntax()],
   text: ["text", createStringSyntax()],
   skipped: ["skipped", createIntegerSyntax(0)],
-  batch: ["batch", createStringSyntax(64)],
+  batch: ["batch", NAME],
   leaseMs: ["lease", createDurationSyntax("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
-  secret: ["secret", createStringSyntax(64)],
+  secret: ["secret", NAME],
 };
 
 /** The names of a worker's options. */

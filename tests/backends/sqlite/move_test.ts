@@ -43,6 +43,19 @@ test("a move keeps the output of a batch for each of its jobs", async (bus, path
   for (const { id } of batch) assert.equal((await moved.groups.job("g", id))?.attempts[0].output, "shared");
 });
 
+test("a move leaves out the keys and producers with a NUL that an earlier version has stored", async (bus, path) => {
+  await bus.publish("a", "first", { key: "k" });
+  await bus.close();
+  runSql(
+    path,
+    `INSERT INTO keys SELECT topic, name || char(0) || 'a', id, added, expires FROM keys;
+    INSERT INTO producers VALUES ('p' || char(0) || 'a', 0, '[0]'), ('p' || char(0) || 'b', 0, '[0]')`,
+  ).close();
+  await move(path, `${path}.new`);
+  await using moved = new SqliteBus(`${path}.new`);
+  assert((await moved.publish("a", "repeat", { key: "k" })).duplicate);
+});
+
 /** The rows that a move must not change. */
 const KEPT_ROWS = [
   ...["workers", "leases", "jobs", "attempts", "starts", "outbox", "forgotten", "keys"]

@@ -70,7 +70,7 @@ const ALL = ["dir:", "sqlite:", "mem:"];
 
 test("stores events with keys once and in order, when two processes publish them at once", async ({ bus, open }) => {
   await using other = await open();
-  const publishAll = (bus: RawBus) => Promise.all([..."1213"].map((n) => bus.publish("a", n, { key: `k\0${n}` })));
+  const publishAll = (bus: RawBus) => Promise.all([..."1213"].map((n) => bus.publish("a", n, { key: `k${n}` })));
   const [one, two] = await Promise.all([publishAll(bus), publishAll(other)]);
   assert.deepEqual(one.map(({ id }) => id), two.map(({ id }) => id));
   assert.equal([...one, ...two].filter(({ duplicate }) => !duplicate).length, 3);
@@ -97,6 +97,33 @@ test("removes the keys of a topic at its erasure, also those of pruned events", 
   assert.equal(await countRepeats("user:ann"), 300);
   await prune({ keep: 0, filter: "user:ann" });
   assert.deepEqual(await Array.fromAsync(["user:al", "user:ann", "user:bob"], countRepeats), [300, 0, 300]);
+});
+
+/** Adds keys with a NUL to a topic, as an earlier version could store them. Returns a count of the keys. */
+function addKeysWithNul(ledgerPath: string, topic: string, count: number, expires: number) {
+  const database = new DatabaseSync(ledgerPath);
+  const insert = database.prepare(`INSERT INTO keys SELECT topic, name || char(0) || ?, 'gone', added, ? FROM keys
+    WHERE topic = ? AND name = 'k'`);
+  database.exec("BEGIN");
+  for (let at = 0; at < count; at++) insert.run(`${at}`, expires, topic);
+  database.exec("COMMIT");
+  const countKeys = () => database.prepare("SELECT count(*) AS count FROM keys").get().count;
+  return { countKeys, [Symbol.dispose]: () => database.close() };
+}
+
+test("deletes an expired key with a NUL, and spares the key with which it begins", async ({ bus, ledgerPath }) => {
+  await bus.publish("a", "", LASTING);
+  using ledger = addKeysWithNul(ledgerPath, "a", 2, 1);
+  await bus.publish("a", "", { key: "other" });
+  assert.equal(ledger.countKeys(), 2);
+  assert((await bus.publish("a", "", LASTING)).duplicate);
+});
+
+test("removes the keys with a NUL at the erasure of their topic", async ({ bus, prune, ledgerPath }) => {
+  for (const topic of ["user:ann", "user:bob"]) await bus.publish(topic, "", LASTING);
+  using ledger = addKeysWithNul(ledgerPath, "user:ann", 2, Date.now() + DAY_MS);
+  await prune({ keep: 0, filter: "user:ann" });
+  assert.equal(ledger.countKeys(), 1);
 });
 
 test("keeps a lasting key while the clock is set back", async ({ bus, prune }) => {

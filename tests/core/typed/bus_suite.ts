@@ -268,7 +268,7 @@ export function testTypedBus(route: Route): void {
       [() => publish("text"), /its options are not an object; an id belongs in the name/],
       [() => publish({ delayMs: "1h" }), /delayMs takes a number of milliseconds from 0.*, not "1h"/],
       [() => publish({ due: new Date(NaN) }), /due takes a valid Date/],
-      [() => publish({ key: 7 }), /key takes a string of 1 to 1000 characters, not 7/],
+      [() => publish({ key: 7 }), /key takes a string of 1 to 1000 characters other than NUL, not 7/],
       [() => publish({ delayMs: 1, cron: "@daily" }), /pass one of delayMs, due and cron/],
       [() => work({ backoffMs: 500 }), /backoffMs takes .* such as \[1000, 300_000\], not 500/],
       [() => work({ timeout: 500 }), /did you mean timeoutMs\?/],

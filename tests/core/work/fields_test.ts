@@ -1,6 +1,7 @@
 /** Each interface reads the options of a worker in the same way. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
+import { parseJobAction } from "../../../lib/core/work/fields.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { type Jobs, MemoryBus, type RawWorkOptions } from "../../../lib/backends/mod.ts";
@@ -57,4 +58,12 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
   };
   const atHub = { ...options, address: "127.0.0.1" };
   assert.deepEqual(bus.options, [atHub, { ...options, address: undefined }, atHub]);
+});
+
+Deno.test("an action is refused if its batch or its secret has a NUL", () => {
+  const parse = (type, values) =>
+    parseJobAction(type, { get: (name) => values[name], refuse: (name, problem) => new Error(`${name} ${problem}`) });
+  assert.equal(parse("log", { text: "a\0b", batch: "ab" }).batch, "ab");
+  assert.throws(() => parse("log", { text: "", batch: "a\0b" }), /batch takes at most 64 characters other than NUL/);
+  assert.throws(() => parse("lease", { lease: "1m", secret: "a\0b" }), /secret takes .* other than NUL/);
 });

@@ -6,11 +6,12 @@
 import type { Published } from "../../../core/bus/bus.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import { DATABASE_ID_FORMAT } from "../../store/database_id.ts";
+import { MOVED_KEYS } from "../../store/ledger.ts";
 import type { SourceStore } from "../../store/move/source.ts";
 import { MAX_PRODUCERS, type Receipt } from "../../store/producers.ts";
 import type { ArchivedLedger } from "./archive.ts";
 
-const SELECT_KEYS = "SELECT topic, name, id, expires FROM keys WHERE expires > ?";
+const SELECT_KEYS = `SELECT topic, name, id, expires FROM ${MOVED_KEYS} AND expires > ?`;
 
 /** The copy of one ledger. */
 export class LedgerCopy {

@@ -17,8 +17,8 @@ import {
   decodeKey,
   decodeProducer,
   isKeyForMs,
+  KEY_CHARACTERS,
   KEY_FOR_RANGE,
-  MAX_KEY_CHARACTERS,
   PRODUCER_EXPECTED,
 } from "./options.ts";
 
@@ -95,7 +95,7 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
   const flag = createScalarSyntax("true or false", (text) => /^(true|false)$/.test(text) ? text === "true" : undefined);
   return {
     headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
-    key: { expected: `a text of 1 to ${MAX_KEY_CHARACTERS} characters`, parse: decodeKey },
+    key: { expected: `a text of ${KEY_CHARACTERS}`, parse: decodeKey },
     key_for: createTextSyntax(`a length of time such as "30d", ${KEY_FOR_RANGE}`, parseKeyFor),
     key_quota: { expected: 'an object with a "user" and a "limit"', parse: decodeKeyQuota },
     producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
