@@ -15,7 +15,7 @@ import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription, Tap } from "../../core/bus/subscription/queued.ts";
 import { NOTHING_PRUNED, type Pruned, type PruneOptions } from "../../core/bus/upkeep.ts";
 import { RawEvent } from "../../core/event/event.ts";
-import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
+import { findExpiry, hasPassed, isRetained, ORIGIN_HEADER } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -181,7 +181,8 @@ export class MemoryBus extends AbstractBus {
 
   /** Publishes an event once. The ledger gets only schedules, so it needs no times of ids. */
   #record(event: NewEvent): Published {
-    const { topic, key, schedule, replaces } = event;
+    const { topic, origin, schedule, replaces } = event;
+    const key = origin === undefined ? event.key : event.headers?.[ORIGIN_HEADER];
     // The key of a delayed or a recurring event names its schedule.
     if (key !== undefined && schedule === undefined && replaces === undefined) {
       return this.#keys.publishOnce(topic, key, () => this.#deliver(event));

@@ -137,9 +137,7 @@ export class NinepBus extends AbstractBus {
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
     const key = encodeKey(options);
-    // Any id marks a line as a copy.
-    const id = options.copy ? time : undefined;
-    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
+    const line = JSON.stringify({ topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (

@@ -12,19 +12,24 @@ import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
+import { type Copy, findOriginal, implyOrigin, isCopy, recordOrigin, type StoredEvents } from "../store/copies.ts";
 import { DATABASE_ID_FORMAT, formatCopyId, formatId, isCopyId } from "../store/database_id.ts";
 import { formatMetadata, measureStoredEvent, type NewRow, readHeaderColumns } from "../store/event_table.ts";
 import { Ledger, type NewEvent } from "../store/ledger.ts";
 import { Producers, type Receipt, type SavedProducer } from "../store/producers.ts";
 import type { DatabaseTable } from "./schema.ts";
 
-/** Finds the names of the topics that have a stored key between two texts. */
-const FIND_TOPICS = `SELECT name FROM log INDEXED BY by_key JOIN topics ON topics.id = log.topic
-  WHERE key BETWEEN ? AND ? AND removed = 0`;
+const SELECT_BACKDATED = `SELECT key FROM log INDEXED BY backdated
+  WHERE topic = (SELECT id FROM topics WHERE name = ?2) AND stamp NOT NULL AND removed = 0`;
 
-/** Finds the last stored key between two texts that has a topic and a payload. */
-const FIND_LAST_EQUAL = `SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0
-  AND topic = (SELECT id FROM topics WHERE name = ?) AND payload = ? ORDER BY key DESC LIMIT 1`;
+/**
+ * Finds the stored events of a topic with the key prefix of a time: one that this bus has dated, the first backdated
+ * one, and those that have moved here from a directory.
+ */
+const FIND_AT_TIME = `SELECT key FROM log INDEXED BY by_key
+  WHERE key = ?1 || 'Z' AND topic = (SELECT id FROM topics WHERE name = ?2) AND removed = 0
+  UNION ALL SELECT * FROM (${SELECT_BACKDATED} AND key BETWEEN ?1 || 'Z-' AND ?1 || 'Z.' ORDER BY key LIMIT 1)
+  UNION ALL ${SELECT_BACKDATED} AND key BETWEEN ?1 || 'Z/' AND ?1 || 'Z0'`;
 
 /** Number of events after which the progress of their producers is saved. A new process reads at most so many. */
 const MAX_UNSAVED_EVENTS = 4096;
@@ -48,8 +53,6 @@ export class Appender {
   #rows: NewRow[] = [];
   /** The runs of producers among the rows that have yet to be inserted. */
   #runs: { id: string; sequence: number; oldest: number; firstSeq: number; events: number }[] = [];
-  /** The encoded topics of the times that the transaction has looked up. Thousands of topics can share one date. */
-  readonly #topicsByTime = new Map<string, Set<string>>();
   #seq = 0;
   /** The time of the next event, in nanoseconds since 1970. */
   #nextTimeNs = 0n;
@@ -59,12 +62,17 @@ export class Appender {
   #hasUnloggedProgress = false;
   readonly producers: LoggedProducers;
   readonly #ledger: Ledger;
+  readonly #stored: StoredEvents;
 
   constructor(table: DatabaseTable) {
     this.#table = table;
     this.#sql = table.database;
     this.producers = new LoggedProducers(this.#sql);
     this.#ledger = new Ledger(this.#sql, systemClock, DATABASE_ID_FORMAT.parseTime, this.producers);
+    this.#stored = {
+      read: (id) => DATABASE_ID_FORMAT.isId(id) ? table.load(table.find(id)) : undefined,
+      readIdentity: () => table.readIdentity(),
+    };
   }
 
   /** Stores the events that a function adds, in the caller's transaction. */
@@ -75,7 +83,6 @@ export class Appender {
     const events = this.#events = [];
     [this.#rows, this.#seq, this.#maxKey, this.#hasUnloggedProgress] = [[], after, maxKey, false];
     this.#runs = [];
-    this.#topicsByTime.clear();
     this.#nextTimeNs = systemClock();
     // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
     // wrong.
@@ -100,7 +107,7 @@ export class Appender {
     const seqBefore = this.#seq;
     const published = this.#ledger.publish(
       event,
-      () => time === undefined ? this.#append(event) : this.#appendBackdated(event, time),
+      () => isCopy(event) ? this.#appendCopy(event) : time ? this.#appendBackdated(event, time) : this.#append(event),
     );
     if (producer !== undefined && this.#seq > seqBefore) this.#logProgress(producer);
     else if (producer !== undefined) this.#hasUnloggedProgress = true;
@@ -118,55 +125,25 @@ export class Appender {
     }
   }
 
-  /** Adds an event with its own time. Returns the stored event instead if it is a copy of that one. */
-  #appendBackdated(event: NewEvent, ownTime: string): Published {
-    const duplicate = event.copy ? this.#findEqual(event, ownTime) : undefined;
-    if (duplicate !== undefined) return { id: duplicate, time: ownTime };
-    // Links and imports would merge equal events of one time.
-    const time = event.copy ? ownTime : this.#findFreeTime(event.topic, ownTime);
-    const id = formatCopyId(time, this.#seq + 1);
+  /** Adds an event with its own time. */
+  #appendBackdated(event: NewEvent, time: string, impliesOrigin = false): Published {
+    const id = formatCopyId(time, this.#seq + 1, impliesOrigin);
     this.#addRow(event, id, time, Date.now());
-    this.#topicsByTime.get(time)?.add(encodeTopic(event.topic));
     return { id, time };
   }
 
-  /** Returns the id of the last event with a time, and with the same topic and payload. */
-  #findEqual({ topic, payload }: NewEvent, time: string): string | undefined {
-    const values = [...this.#prepareKeyRange(time), encodeTopic(topic), payload];
-    const key = this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
-    return key && DATABASE_ID_FORMAT.toId(key);
-  }
-
-  /**
-   * Returns a time if no event of a topic has it, and otherwise the end of the taken nanoseconds that follow it. An
-   * import may have taken thousands, so this doubles its steps, and then bisects the last one.
-   */
-  #findFreeTime(topic: string, time: string): string {
-    if (!this.#isTaken(topic, time)) return time;
-    const startNs = parseEpochNs(time);
-    const isTaken = (shift: bigint) => this.#isTaken(topic, formatTime(startNs + shift));
-    let [taken, free] = [0n, 1n];
-    while (isTaken(free)) [taken, free] = [free, 2n * free];
-    while (free - taken > 1n) {
-      const middle = (taken + free) / 2n;
-      if (isTaken(middle)) taken = middle;
-      else free = middle;
-    }
-    return formatTime(startNs + free);
-  }
-
-  #isTaken(topic: string, time: string): boolean {
-    const topics = this.#topicsByTime.get(time) ??
-      new Set(this.#sql.allArrays<[string]>(FIND_TOPICS, ...this.#prepareKeyRange(time)).flat());
-    this.#topicsByTime.set(time, topics);
-    return topics.has(encodeTopic(topic));
-  }
-
-  /** Returns the bounds of the keys with a time. Inserts the pending rows if a query of that range needs them. */
-  #prepareKeyRange(time: string): [low: string, high: string] {
-    const low = DATABASE_ID_FORMAT.toKeyPrefix(time);
-    if (this.#rows.some(({ key }) => key.startsWith(low))) this.#insertRows();
-    return [low, `${low}~`];
+  /** Adds a copy, or returns the stored event with its origin. */
+  #appendCopy(copy: NewEvent & Copy): Published {
+    const { time } = copy.origin;
+    const prefix = DATABASE_ID_FORMAT.toKeyPrefix(time);
+    if (this.#rows.some(({ key }) => key.startsWith(prefix))) this.#insertRows();
+    const keys = this.#sql.allArrays<[string]>(FIND_AT_TIME, prefix, encodeTopic(copy.topic)).flat();
+    const original = findOriginal(copy, keys.map(DATABASE_ID_FORMAT.toId), this.#stored, this.#sql);
+    if (original !== undefined) return original;
+    const implied = keys.length === 0 ? implyOrigin(copy) : undefined;
+    const published = this.#appendBackdated({ ...copy, ...implied }, time, implied !== undefined);
+    if (keys.length > 0) recordOrigin(this.#sql, copy, published.id);
+    return published;
   }
 
   /** Records that the last row is an event of a producer. */

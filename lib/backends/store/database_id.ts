@@ -6,7 +6,7 @@
 import { isEventName, parseNameTime } from "./event_name.ts";
 import type { IdFormat } from "./event_table.ts";
 
-const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
+const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11}(?:-o)?)?$/;
 
 /**
  * The ids of a SQLite bus. An id is the digits of its time and a Z, and is its own key. It is short because the table
@@ -37,9 +37,13 @@ export function formatId(time: string): string {
   return `${DATABASE_ID_FORMAT.toKeyPrefix(time)}Z`;
 }
 
-/** Returns the id of a copy from another bus. It keeps its time, which other events may have, too. */
-export function formatCopyId(time: string, seq: number): string {
-  return `${formatId(time)}-${seq.toString(36).padStart(8, "0")}`;
+/**
+ * Returns the id of a backdated event. It keeps its time, which other events may have, too.
+ *
+ * @param impliesOrigin whether the event is a copy whose origin follows from its time. The id then ends in `-o`
+ */
+export function formatCopyId(time: string, seq: number, impliesOrigin = false): string {
+  return `${formatId(time)}-${seq.toString(36).padStart(8, "0")}${impliesOrigin ? "-o" : ""}`;
 }
 
 /** Whether the id of an event is from a directory. */

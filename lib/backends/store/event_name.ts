@@ -35,26 +35,26 @@ const ZONE_SPELLINGS = {
   published: "+00:00",
   /** The event has a file in `headers/`. */
   headed: "+0000",
-  /** A link has copied the event: a file in `via/`, and perhaps one in `headers/`. */
+  /** A link or an import has copied the event: a file in `via/`, and perhaps one in `headers/`. */
   linked: "Z",
 } as const;
 
 /** How an event was published, which decides how its name spells the time zone. */
-export type Origin = keyof typeof ZONE_SPELLINGS;
+export type Spelling = keyof typeof ZONE_SPELLINGS;
 
-/** All origins. */
-export const ORIGINS: readonly Origin[] = ["published", "headed", "linked"];
+/** All spellings. */
+export const SPELLINGS: readonly Spelling[] = ["published", "headed", "linked"];
 
 /**
  * Formats the name of an event.
  *
  * @param timeNs nanoseconds since 1970-01-01T00:00:00Z
  * @param topic a valid topic
- * @param origin `"headed"` if the event has headers, and `"linked"` if a link has copied it
+ * @param spelling `"headed"` if the event has headers, and `"linked"` if a link has copied it
  * @returns a name such as `2026-05-08T12:34:56,123456789+00:00_color`
  */
-export function formatName(timeNs: bigint, topic: string, origin: Origin = "published"): string {
-  return `${formatTime(timeNs).replace(".", ",").replace("Z", ZONE_SPELLINGS[origin])}_${encodeTopic(topic)}`;
+export function formatName(timeNs: bigint, topic: string, spelling: Spelling = "published"): string {
+  return `${formatTime(timeNs).replace(".", ",").replace("Z", ZONE_SPELLINGS[spelling])}_${encodeTopic(topic)}`;
 }
 
 /** Whether a link may have copied an event, by its name. If so, `via/` may have a file that lists its buses. */

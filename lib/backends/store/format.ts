@@ -90,6 +90,14 @@ const STEPS: readonly Step[] = [
     BEGIN DELETE FROM shares WHERE name = old.share; END`,
     ].join(";"),
   },
+  {
+    format: 10,
+    // A copy is found by its origin.
+    shared:
+      `CREATE TABLE origins (time TEXT, topic TEXT, original TEXT, id TEXT, PRIMARY KEY (time, topic, original, id))
+    STRICT, WITHOUT ROWID; CREATE INDEX origins_by_id ON origins (id)`,
+    database: "CREATE INDEX backdated ON log (topic, key) WHERE stamp NOT NULL AND removed = 0",
+  },
 ];
 
 /** The format that this version reads and writes. */

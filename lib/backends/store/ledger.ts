@@ -14,11 +14,13 @@ import type { BatchEvent, Published, RawPublishOptions } from "../../core/bus/bu
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { type KeyQuota, KeyQuotaError, roundKeyExpiry } from "../../core/bus/publish/key_quota.ts";
 import { checkPublish, checkRetryAge, DEFAULT_KEY_FOR_MS, resolveOverdue } from "../../core/bus/publish/options.ts";
+import { type Origin, readOrigin } from "../../core/bus/publish/origin.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
-import { PUBLISHED_BY } from "../../core/event/headers.ts";
+import { ORIGIN_HEADER, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
+import { ORIGIN_SCHEMA } from "./copies.ts";
 import { formatMetadata } from "./event_table.ts";
 import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
 
@@ -42,6 +44,7 @@ export const LEDGER_SCHEMA: readonly string[] = [
   `CREATE TABLE key_counts (user TEXT, until INTEGER, count INTEGER NOT NULL, PRIMARY KEY (user, until))
     STRICT, WITHOUT ROWID`,
   PRODUCER_SCHEMA,
+  ...ORIGIN_SCHEMA,
   `CREATE TABLE schedules (version INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, due TEXT NOT NULL,
     topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
   "CREATE INDEX by_due ON schedules (due)",
@@ -81,8 +84,8 @@ export interface Advance {
 export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array;
-  /** Whether the event repeats a stored one with its `time`, topic and payload. With a key, only the key decides. */
-  readonly copy?: boolean;
+  /** The origin, if the event is a copy. It then has no key. */
+  readonly origin?: Origin;
   /** The schedule, if the event is a delayed or a recurring one. */
   readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string; readonly key: string | undefined };
   /** The id of a schedule that the event cancels, since it has the same key and is due already. */
@@ -102,10 +105,10 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
   const { headers, via, time, sync, keyForMs, keyQuota, due } = options;
-  const key = options.key && shortenId(options.key);
+  const origin = options.key === headers?.[ORIGIN_HEADER] ? readOrigin(headers) : undefined;
+  const key = origin === undefined ? options.key && shortenId(options.key) : undefined;
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
-  const copy = key === undefined && (options.copy === true || via !== undefined);
-  const event = { topic, payload, headers, via, time, copy, sync, producer, key, keyForMs, keyQuota };
+  const event = { topic, payload, headers, via, time, origin, sync, producer, key, keyForMs, keyQuota };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {

@@ -17,8 +17,8 @@ export interface Capabilities {
   /** Whether an event carries more than its topic and payload: the options `headers`, `via` and `time`. */
   readonly headers: boolean;
   /**
-   * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload
-   * then identify a stored event: a `copy` without a `key` is not stored again.
+   * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. A copy is then not
+   * stored again while the bus has an event with its origin.
    *
    * A backdated event may overtake events that no subscriber has seen. If a stored event has its time and topic, it may get a
    * later nanosecond. If a removed event had its time and topic, it may get that id, and count as handled already.

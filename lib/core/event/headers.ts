@@ -14,6 +14,12 @@ export const MAX_HEADER_CHARACTERS = 8192;
 /** The header in which a server names the token that published an event. NATS reserves names with `ollie-`. */
 export const PUBLISHED_BY = "published-by";
 
+/** The header with the origin of a copy: `bus/publish/origin.ts`. */
+export const ORIGIN_HEADER = "copy-of";
+
+/** Length of that header that does not count towards the limit, so that each event can be copied. */
+const FREE_ORIGIN_CHARACTERS = 900;
+
 /** Matches a header name: a token of RFC 9110, section 5.6.2. */
 const NAME_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
 /** Matches a header value: no control characters, and no white space at its ends. */
@@ -75,7 +81,7 @@ function findViolation(headers: Readonly<Record<string, unknown>>): string | und
       return `the header ${name} needs a text without control characters, and without spaces at its ends`;
     }
     if (!value.isWellFormed()) return `the header ${name} holds half of a surrogate pair; cut text between characters`;
-    characters += name.length + value.length;
+    if (name !== ORIGIN_HEADER || value.length > FREE_ORIGIN_CHARACTERS) characters += name.length + value.length;
     if (characters > MAX_HEADER_CHARACTERS) {
       return `its headers have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into the payload`;
     }

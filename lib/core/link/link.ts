@@ -9,7 +9,6 @@
  */
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
-import { hashBytes } from "../../platform/encoding/hash.ts";
 import { pluralize } from "../../platform/encoding/plural.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
@@ -29,7 +28,7 @@ import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
 import { type BusHandle, unwrapBus } from "../bus/handle.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import type { CursorStore } from "../bus/position/cursor_store.ts";
-import { limitDeduplication } from "../bus/publish/options.ts";
+import { findOrigin, hasImpliedId, markCopy, UNKNOWN_BUS } from "../bus/publish/origin.ts";
 import type { DurableOptions } from "../bus/subscription/durable.ts";
 import type { RawEvent } from "../event/event.ts";
 import { addTtlHeader, isExpired } from "../event/headers.ts";
@@ -310,27 +309,12 @@ async function copyEvent(
   const { capabilities } = target.bus;
   // An expired event still replaces the earlier value of its topic. Only a bus with expiry hides it from all readers.
   if (isExpired(event) && !capabilities.expiry) return;
-  const options = limitDeduplication({
-    via: [...via, from],
-    // The target may date the copy anew, or have another clock.
-    headers: isExpired(event) ? addTtlHeader(event.headers, 0) : event.headers,
-    time: originalTime,
-    // A backdated copy is recognized for as long as it is stored, and an id only for minutes.
-    key: capabilities.backdating ? undefined : deriveKey(event, from),
-  }, capabilities);
+  const origin = findOrigin({ ...event, time: originalTime }, from);
+  // The rows of two buses may have been imported with the same ids.
+  const bus = origin.bus === UNKNOWN_BUS && !hasImpliedId(origin) ? via[0] ?? from : origin.bus;
+  // The target may date the copy anew, or have another clock.
+  const headers = isExpired(event) ? addTtlHeader(event.headers, 0) : event.headers;
+  const options = { via: [...via, from], ...markCopy({ ...origin, bus }, headers) };
   // If an event fails, those behind it must not overtake its retry.
   await (target.bus.enqueue?.(topic, payload, options, target) ?? target.bus.publish(topic, payload, options));
-}
-
-/**
- * Returns the id for the next copy of an event. It is the same in each run of a link.
- *
- * If each of five buses is linked with all others, there are 16 paths for an event to reach a bus. With ten buses,
- * there are a hundred thousand. By this id, the bus recognizes the second copy.
- *
- * @param event the event, which may be a copy itself
- */
-function deriveKey({ time, originalTime = time, payload, via }: RawEvent, source: string): string {
-  const [origin = source] = via ?? [];
-  return `${origin}/${originalTime}/${hashBytes(payload)}`;
 }

@@ -68,13 +68,6 @@ export function encodeHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/** Whether two byte strings are equal. `every` takes 20 times as long. */
-export function equalsBytes(bytes: Uint8Array, other: Uint8Array): boolean {
-  if (other.length !== bytes.length) return false;
-  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== other[at]) return false;
-  return true;
-}
-
 /**
  * Joins byte strings.
  *

@@ -1,5 +1,5 @@
 /**
- * Fast hashes, for names of files, numbers of qids and payloads of copies. They are not cryptographic.
+ * Fast hashes, for names of files and numbers of qids. They are not cryptographic.
  *
  * @module
  */
@@ -25,17 +25,4 @@ function mixBits(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;
-}
-
-/**
- * Returns a hash of bytes, as 16 hexadecimal digits. It distinguishes events of one time and topic. The digests of the
- * platform are asynchronous, and a link or a publisher must publish events in order.
- */
-export function hashBytes(bytes: Uint8Array): string {
-  let [a, b] = [0x811c9dc5, bytes.length];
-  for (let index = 0; index < bytes.length; index++) {
-    a = Math.imul(a ^ bytes[index], 0x01000193);
-    b = Math.imul(b ^ bytes[index], 0x85ebca6b) ^ (b >>> 13);
-  }
-  return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
 }

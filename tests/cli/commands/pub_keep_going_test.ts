@@ -46,7 +46,16 @@ Deno.test("pub --keep-going outlasts hundreds of lines that a hub refuses", asyn
 
 Deno.test("pub --lines --keep-going reports each line that is too long, wherever a read ends in it", async () => {
   using directory = temporaryDirectory();
-  const lines = ["x".repeat(200_000), "a", "four", "", "y".repeat(70_000), "z".repeat(70_000), "abc", "x".repeat(70_000)];
+  const lines = [
+    "x".repeat(200_000),
+    "a",
+    "four",
+    "",
+    "y".repeat(70_000),
+    "z".repeat(70_000),
+    "abc",
+    "x".repeat(70_000),
+  ];
   for (const [newline, end] of [["\n", "\n"], ["\r\n", ""]]) {
     const bus = `${directory.path}/bus${newline.length}`;
     const stdin = lines.join(newline) + end;

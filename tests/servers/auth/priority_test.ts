@@ -40,7 +40,8 @@ Deno.test("a client can use the priorities up to that of its token, in each way"
       post(`${hub.url}/pub`, token, batchType, JSON.stringify({ topic: "job", payload: 1, priority })),
     batch: (token, priority) =>
       post(`${hub.url}/pub?priority=${priority}`, token, batchType, '{"topic":"job","payload":1}'),
-    webhook: (token, priority) => post(`${hub.url}/pub/job?ollie-priority=${priority}`, token, { "x-github-event": "push" }),
+    webhook: (token, priority) =>
+      post(`${hub.url}/pub/job?ollie-priority=${priority}`, token, { "x-github-event": "push" }),
     CloudEvent(token, priority) {
       const headers = { "content-type": "application/cloudevents+json", "ollie-header-job-priority": `${priority}` };
       return post(`${hub.url}/pub`, token, headers, '{"specversion":"1.0","id":"1","source":"/","type":"job"}');

@@ -6,31 +6,28 @@
  */
 import type { Published, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
-import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
-import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
-import { readRegularFile } from "../../../platform/files/regular_file.ts";
 import { probeUserId } from "../../../platform/files/writer.ts";
 import { BoundedMap } from "../../../platform/runtime/bounded_map.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
-import { isOutOfDescriptors, isWriteRefused } from "../../../platform/runtime/errors.ts";
+import { isWriteRefused } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { type Clock, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
-import { formatName, ORIGINS } from "../../store/event_name.ts";
+import { type Copy, findOriginal, implyOrigin, isCopy, type StoredEvents } from "../../store/copies.ts";
+import { formatName, SPELLINGS } from "../../store/event_name.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { SharedDatabase } from "../work/database.ts";
-import { CopySeries } from "./copy_series.ts";
-import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin, isBeingWritten } from "./event_writer.ts";
-import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";
+import { ABANDONED_FILE_AGE_MS, chooseSpelling, type EventFile, isBeingWritten } from "./event_writer.ts";
+import { DirectoryPublisher, type DirectoryPublisherOptions, type FileParts } from "./publisher.ts";
 import { StagedEvents } from "./staged_events.ts";
+import { openStoredEvents } from "./stored_events.ts";
 
 /** Maximum time to wait for a process that is alive and writes the same event, in milliseconds. It may be stopped. */
 const OTHER_WRITER_TIMEOUT_MS = 10_000;
@@ -44,7 +41,9 @@ export class CompletePublisher extends DirectoryPublisher {
   readonly schedules: Schedules;
   readonly #staged: StagedEvents;
   readonly #clock: Clock;
-  readonly #copySeries = new CopySeries();
+  readonly #stored: StoredEvents;
+  /** The search for the ledger at the first copy, which may repeat an event that only the ledger can find. */
+  #ledgerSearch: "running" | "done" | undefined;
   /** The last nanosecond that stood in for a time and topic, so that each row of an import need not try all others. */
   readonly #shiftedTimes = new BoundedMap<string, bigint>(MAX_SHIFTED_TIMES);
 
@@ -57,6 +56,7 @@ export class CompletePublisher extends DirectoryPublisher {
     this.database = database;
     this.#staged = staged;
     this.#clock = clock;
+    this.#stored = openStoredEvents(bus.path);
     this.schedules = new Schedules({
       name: bus.name,
       clock,
@@ -82,7 +82,7 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /**
-   * Begins to publish an event. A copy of an event with the same time, topic and payload is not written again.
+   * Begins to publish an event. A copy of a stored event is not written again.
    *
    * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
    */
@@ -104,17 +104,17 @@ export class CompletePublisher extends DirectoryPublisher {
         code: "unsupported",
       });
     }
-    const names = this.#chooseNames(event);
-    const writing = this.write(topic, payload, { sync, via, headers, isChained }, { names, entry });
+    const options = { sync, via, headers, isChained, entry };
+    const writing = this.write(topic, payload, options, (parts) => this.#chooseNames(event, parts));
     return schedule === undefined ? writing : writing.finally(() => this.schedules.wake());
   }
 
-  #chooseNames(event: NewEvent): EventFile["names"] {
-    const { topic, payload, time, schedule } = event;
+  #chooseNames(event: NewEvent, parts: FileParts): EventFile["names"] {
+    const { topic, time, schedule } = event;
     // A schedule has no file, but keeps its place in the queue.
     if (schedule !== undefined) return { next: () => ({ done: true, value: schedule.id }) };
     if (time === undefined) return this.generateNames(topic, event);
-    if (event.copy) return this.#generateCopyNames(topic, payload, parseEpochNs(time), event);
+    if (isCopy(event)) return this.#generateCopyNames(event, parts);
     return this.#generateBackdatedNames(topic, parseEpochNs(time), event);
   }
 
@@ -123,75 +123,53 @@ export class CompletePublisher extends DirectoryPublisher {
     topic: string,
     ownTimeNs: bigint,
     options: RawPublishOptions,
-  ): Generator<string | undefined, never> {
+    firstNs = ownTimeNs,
+  ): Generator<string, never> {
     this.dates.detectStep();
-    const origin = findOrigin(options);
     const series = `${ownTimeNs} ${topic}`;
-    const lastNs = this.#shiftedTimes.get(series);
-    for (let timeNs = ownTimeNs;; timeNs = lastNs !== undefined && timeNs < lastNs ? lastNs + 1n : timeNs + 1n) {
-      const name = formatName(timeNs, topic, origin);
-      const otherNames = ORIGINS.filter((other) => other !== origin).map((other) => formatName(timeNs, topic, other));
-      // The writer checks the name too, at a higher cost if it is taken. So skip that check if it is probably free.
-      const isLikelyFree = lastNs === undefined ? timeNs === ownTimeNs : timeNs === lastNs + 1n;
-      const isTaken = [name, ...otherNames].some((name) => this.writer.isStaged(name)) ||
-        (isLikelyFree ? otherNames : [name, ...otherNames]).some((name) => statEvent(this.bus.path, name));
-      if (isTaken) {
-        if (timeNs > (lastNs ?? ownTimeNs) && isTimeSliceOver()) yield undefined;
-        continue;
-      }
-      if (timeNs > ownTimeNs) this.#shiftedTimes.set(series, timeNs);
-      yield name;
+    const isTaken = (timeNs: bigint) =>
+      listNames(timeNs, topic).some((name) => this.writer.isStaged(name) || statEvent(this.bus.path, name));
+    if (firstNs === ownTimeNs && !isTaken(ownTimeNs)) yield formatName(ownTimeNs, topic, chooseSpelling(options));
+    for (;;) {
+      const timeNs = findFreeTime(this.#shiftedTimes.get(series) ?? ownTimeNs, isTaken);
+      this.#shiftedTimes.set(series, timeNs);
+      yield formatName(timeNs, topic, chooseSpelling(options));
     }
   }
 
-  /** Yields the names that a copy may have, or returns that of an equal stored event. */
-  *#generateCopyNames(
-    topic: string,
-    payload: Uint8Array,
-    originalTimeNs: bigint,
-    options: RawPublishOptions,
-  ): Generator<string | undefined, string> {
+  /** Yields the names that a copy may have, or returns that of the stored event with its origin. */
+  *#generateCopyNames(copy: NewEvent & Copy, parts: FileParts): Generator<string | undefined, string> {
+    if (this.#ledgerSearch === undefined) {
+      this.#ledgerSearch = "running";
+      // If this copy needs the ledger, the writer reports its failure.
+      this.database.open().catch(() => {}).then(() => this.#ledgerSearch = "done");
+    }
+    while (this.#ledgerSearch === "running") yield undefined;
     this.dates.detectStep();
-    // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
-    // reverse.
-    const origin = findOrigin(options);
-    const otherOrigins = ORIGINS.filter((other) => other !== origin);
-    // Staging an event costs more than `lstat`. So check the name first, unless the time is probably free.
-    let isLikelyFree = !this.#copySeries.has(originalTimeNs, topic);
+    const { topic, headers, via } = copy;
+    const timeNs = parseEpochNs(copy.origin.time);
+    const names = listNames(timeNs, topic);
+    const name = formatName(timeNs, topic, chooseSpelling(Object.assign(parts, implyOrigin(copy))));
     const startedAt = realTime.now();
-    for (let timeNs = originalTimeNs;;) {
-      const name = formatName(timeNs, topic, origin);
-      const otherNames = otherOrigins.map((other) => formatName(timeNs, topic, other));
-      const spellings = [name, ...otherNames];
-      while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
-      if (isLikelyFree && !otherNames.some((name) => statEvent(this.bus.path, name))) yield name;
-      const existingNames = spellings.filter((name) => statEvent(this.bus.path, name));
-      if (timeNs === originalTimeNs && existingNames.length === 0) this.#copySeries.delete(originalTimeNs, topic);
-      const stored = this.#readPayloads(existingNames);
-      const [duplicateName] = stored.entries().find(([, other]) => equalsBytes(payload, other)) ?? [];
-      if (duplicateName !== undefined) return duplicateName;
-      this.#copySeries.extend(originalTimeNs, topic, timeNs, stored);
-      if (timeNs === originalTimeNs && stored.size > 0) {
-        const { endNs = timeNs + 1n, name } = this.#copySeries.find(originalTimeNs, topic, payload);
-        if (name !== undefined && this.#readPayloads([name]).values().some((other) => equalsBytes(payload, other))) {
-          return name;
-        }
-        [timeNs, isLikelyFree] = [endNs, false];
-        continue;
-      }
-      isLikelyFree = existingNames.length === 0;
-      let writerState = isLikelyFree
-        ? checkOtherWriter(`${this.bus.path}/tmp/${name}`, realTime.now() - startedAt)
-        : "stuck";
+    for (let isFirstAttempt = true;; isFirstAttempt = false) {
+      while (names.some((name) => this.writer.isStaged(name))) yield undefined;
+      const existing = names.filter((name) => statEvent(this.bus.path, name));
+      const original = findOriginal(copy, existing, this.#stored, this.database.current?.sql);
+      if (original !== undefined) return original.id;
+      if (existing.length > 0) break;
+      const temporary = `${this.bus.path}/tmp/${name}`;
+      let writerState = isFirstAttempt ? "gone" : checkOtherWriter(temporary, realTime.now() - startedAt);
       if (writerState === "killed") {
         writerState = "writing";
         this.#removeAbandoned(name).then(() => writerState = "gone", () => writerState = "stuck");
         while (writerState === "writing") yield undefined;
       }
-      if (writerState === "stuck") timeNs++;
-      // This loop can take long: ten thousand events may have the same time, and each payload may have 10 MiB.
-      if (writerState === "writing" || isTimeSliceOver()) yield undefined;
+      if (writerState === "stuck") break;
+      yield writerState === "gone" ? name : undefined;
     }
+    // At another time, only the header and the ledger show the origin. A network file system has no ledger.
+    Object.assign(parts, { headers, via, entry: this.database.isOnNetwork ? undefined : copy });
+    return yield* this.#generateBackdatedNames(topic, timeNs, copy, timeNs + 1n);
   }
 
   /** Removes the file of a killed process from `tmp/`, unless the ledger has accepted it. Rejects if the file stays. */
@@ -224,19 +202,26 @@ export class CompletePublisher extends DirectoryPublisher {
     await super.close();
     await this.database[Symbol.asyncDispose]();
   }
+}
 
-  /** Returns the payloads of events by their names. An event that this process cannot read equals no copy. */
-  #readPayloads(names: readonly string[]): Map<string, Uint8Array> {
-    const payloads = new Map<string, Uint8Array>();
-    for (const name of names) {
-      try {
-        payloads.set(name, readRegularFile(`${this.bus.path}/events/${name}`, true, MAX_PAYLOAD_BYTES));
-      } catch (error) {
-        if (isOutOfDescriptors(error)) throw error;
-      }
-    }
-    return payloads;
+/** Returns the names that an event with a time and a topic can have. */
+function listNames(timeNs: bigint, topic: string): string[] {
+  return SPELLINGS.map((spelling) => formatName(timeNs, topic, spelling));
+}
+
+/**
+ * Returns the end of the taken nanoseconds that follow a time. An import may have taken millions, so this doubles its
+ * steps, and then bisects the last one.
+ */
+function findFreeTime(afterNs: bigint, isTaken: (timeNs: bigint) => boolean): bigint {
+  let [taken, free] = [0n, 1n];
+  while (isTaken(afterNs + free)) [taken, free] = [free, 2n * free];
+  while (free - taken > 1n) {
+    const middle = (taken + free) / 2n;
+    if (isTaken(afterNs + middle)) taken = middle;
+    else free = middle;
   }
+  return afterNs + free;
 }
 
 /** Whether this process has the right to write an event's file. */

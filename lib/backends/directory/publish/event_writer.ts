@@ -33,7 +33,7 @@ import {
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { loadNodeFs, type OpenFile } from "../../../platform/runtime/system.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { isEventName, type Origin, parseNameTime } from "../../store/event_name.ts";
+import { isEventName, parseNameTime, type Spelling } from "../../store/event_name.ts";
 import type { NewEvent } from "../../store/ledger.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
 
@@ -109,8 +109,13 @@ export interface BatchLedger {
 type Sidecar = "headers" | "via";
 
 /** Returns which sidecar files an event has, for its name. */
-export function findOrigin({ via, headers }: RawPublishOptions): Origin {
+export function chooseSpelling({ via, headers }: RawPublishOptions): Spelling {
   return via !== undefined ? "linked" : headers !== undefined ? "headed" : "published";
+}
+
+/** Returns the result of an event. Without a file, it is a copy of the stored event with its name. */
+export function toPublished({ name, file }: Pick<StagedWrite, "name" | "file">): Published {
+  return { id: name, time: parseNameTime(name), ...file === undefined && { duplicate: true } };
 }
 
 /** Whether a process holds the lock of a file in `tmp/`. Its writer does so from step 1 until just before step 3. */
@@ -221,7 +226,7 @@ export class EventWriter {
     for (const [index, write] of staged.entries()) {
       const { name, file, event } = write;
       const decision = decisions?.[index];
-      const published = decision?.result ?? { id: name, time: parseNameTime(name) };
+      const published = decision?.result ?? toPublished(write);
       try {
         const failure = syncFailure ?? (event.isChained ? chainFailure : undefined);
         if (failure !== undefined) throw failure.error;

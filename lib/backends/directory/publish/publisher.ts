@@ -16,7 +16,7 @@ import type { Clock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../../store/event_name.ts";
 import { DirectoryClock } from "../clock_steps.ts";
 import { mayBeRefusedName, NO_COLONS_REASON, refusesColons } from "../layout.ts";
-import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./event_writer.ts";
+import { type BatchLedger, chooseSpelling, type EventFile, EventWriter } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */
 export interface DirectoryPublisherOptions {
@@ -27,6 +27,9 @@ export interface DirectoryPublisherOptions {
   /** Receives each new event once it is in `events/`, in order. `stored` settles with its acknowledgement. */
   readonly onRenamed?: (event: EventParts, stored: Promise<unknown>) => void;
 }
+
+/** The parts of an event that depend on the name that it gets. */
+export type FileParts = { -readonly [Name in "via" | "headers" | "entry"]?: EventFile[Name] };
 
 /**
  * Publishes new events into one directory. Missing directories are created. {@linkcode CompletePublisher} takes the
@@ -73,7 +76,7 @@ export class DirectoryPublisher implements Publisher {
   protected startPublish(topic: string, payload: Uint8Array | string, options: QueueOptions = {}): Promise<Published> {
     checkTopic(topic);
     const corrected = { ...options, headers: correctCharset(payload, options.headers) };
-    return this.write(topic, toPayloadBytes(topic, payload), corrected, { names: this.generateNames(topic, options) });
+    return this.write(topic, toPayloadBytes(topic, payload), corrected, () => this.generateNames(topic, options));
   }
 
   async #track(writing: Promise<Published>): Promise<Published> {
@@ -95,19 +98,24 @@ export class DirectoryPublisher implements Publisher {
 
   /** Yields names with the current time. */
   protected *generateNames(topic: string, options: RawPublishOptions): Generator<string, never> {
-    for (;;) yield formatName(this.dates.next(), topic, findOrigin(options));
+    for (;;) yield formatName(this.dates.next(), topic, chooseSpelling(options));
   }
 
-  /** Writes an event whose options have been checked. */
+  /**
+   * Writes an event whose options have been checked.
+   *
+   * @param chooseNames returns the event's names. Before it yields one, it may adapt the other parts to that name
+   */
   protected write(
     topic: string,
     payload: Uint8Array,
-    { sync = this.#sync, via, headers, isChained }: QueueOptions,
-    { names, entry }: Pick<EventFile, "names" | "entry">,
+    { sync = this.#sync, via, headers, isChained, entry }: QueueOptions & Pick<EventFile, "entry">,
+    chooseNames: (parts: FileParts) => EventFile["names"],
   ): Promise<Published> {
+    const file = { payload, sync, via, headers, isChained, entry };
     const onRenamed = (id: string, stored: Promise<unknown>) =>
-      this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);
-    return this.writer.write({ payload, sync, via, headers, isChained, onRenamed, names, entry });
+      this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via: file.via, headers: file.headers }, stored);
+    return this.writer.write(Object.assign(file, { onRenamed, names: chooseNames(file) }));
   }
 
   /** Waits for the events that are being written. */

@@ -17,12 +17,21 @@ import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
+import { findOriginal, isCopy, recordOrigin } from "../../store/copies.ts";
 import { isEventName, parseNameTime } from "../../store/event_name.ts";
 import { Ledger } from "../../store/ledger.ts";
 import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import type { DirectoryDatabase, SharedDatabase } from "../work/database.ts";
-import { type BatchLedger, type Decision, type Failure, isBeingWritten, type StagedWrite } from "./event_writer.ts";
+import {
+  type BatchLedger,
+  type Decision,
+  type Failure,
+  isBeingWritten,
+  type StagedWrite,
+  toPublished,
+} from "./event_writer.ts";
+import { openStoredEvents } from "./stored_events.ts";
 
 /** A file in `tmp/`. A copy of an event may use its name again, so it has its size and its time in seconds, too. */
 type StagedFile = [name: string, version: string];
@@ -95,14 +104,25 @@ export class StagedEvents implements BatchLedger {
   #decideAll(sql: Sqlite, writes: readonly StagedWrite[], staged: StagedFile[]): Decision[] {
     const producers = new Producers(sql);
     const ledger = new Ledger(sql, this.#clock, parseNameTime, producers);
+    const listStaged = () => sql.allArrays<[string]>("SELECT files FROM staged").flat().flatMap(parseFiles);
+    const stored = openStoredEvents(
+      this.#database.bus.path,
+      (id) => [...staged, ...listStaged()].some(([name]) => name === id),
+    );
     const decisions = writes.map(({ event: { entry }, name, file }) => {
       const count = staged.length;
       const append = (): Published => {
+        if (file !== undefined && entry !== undefined && isCopy(entry) && parseNameTime(name) !== entry.time) {
+          // Another process, or this batch, may have added the copy since its publisher looked for it.
+          const original = findOriginal(entry, [], stored, sql);
+          if (original !== undefined) return original;
+          recordOrigin(sql, entry, name);
+        }
         const info = file?.statSync();
         // Prune takes the file of a process that has been stopped for an hour.
         if (info?.nlink === 0) throw new Error(`tmp/${name} has been removed; publish the event again`);
         if (info !== undefined) staged.push([name, formatVersion(info)]);
-        return { id: name, time: parseNameTime(name) };
+        return toPublished({ name, file });
       };
       const result: PublishResult = entry ? catchRefusal(() => ledger.publish(entry, append)) : append();
       return { result, isStaged: staged.length > count };

@@ -5,7 +5,13 @@
  */
 import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { MAX_BATCH_SIZE, publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
-import { decodeEventLines, EventLineError, isBlankLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import {
+  decodeEventLines,
+  EventLineError,
+  isBlankLine,
+  parseEventLine,
+  removeHistory,
+} from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { TopicError } from "../../../core/event/topic.ts";
@@ -14,7 +20,6 @@ import { CommandError } from "../../errors.ts";
 import { InputTooLongError, readInputLineBatches, requireWholeLine } from "../../input.ts";
 import { logLine } from "../../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../../signals.ts";
-import { createCopyTest, createTimeShifter } from "./equal_lines.ts";
 
 /** Maximum bytes of a line of `--json`. An export may have a payload twice: with escapes of 6 bytes, and in base64. */
 const MAX_JSON_LINE_BYTES = 8 * MAX_PAYLOAD_BYTES;
@@ -75,7 +80,10 @@ export async function publishLines(
           publishedCount++;
           // Each row of a repeated import is a duplicate, so only the total follows the first.
           if (result.duplicate && (++duplicateCount === 1 || values.verbose)) {
-            logLine("ollie pub", `line ${number}: not published again: ${result.id} has the same topic and key`);
+            logLine(
+              "ollie pub",
+              `line ${number}: not published again: ${result.id} has the same topic, and the same key or origin`,
+            );
           }
           await report(result);
         }
@@ -185,15 +193,11 @@ async function createLineParser(
   if (values.lines) return (payload) => ({ topic, payload, headers, ...getTiming?.() });
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
-  const isCopy = createCopyTest();
   const defaults = getTiming?.();
-  const parseCopy = (line: Uint8Array) => parseEventLine(decodeEventLines(line), { isCopy, defaults });
-  if (bus === undefined || bus.capabilities.backdating) return parseCopy;
-  const shiftTime = createTimeShifter();
-  if (bus.capabilities.headers) return (line) => shiftTime(parseCopy(line));
-  // Each line of `ollie sub` has a time, which this bus cannot carry.
   return (line) => {
-    const event = parseEventLine(decodeEventLines(line), { defaults });
-    return { ...event, ...adaptTextMark(event, bus.capabilities), time: undefined };
+    const event = parseEventLine(decodeEventLines(line), defaults);
+    if (bus === undefined || bus.capabilities.headers) return event;
+    const undated = removeHistory(event);
+    return { ...undated, ...adaptTextMark(undated, bus.capabilities) };
   };
 }

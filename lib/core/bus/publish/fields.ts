@@ -13,14 +13,7 @@ import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HE
 import type { RawPublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { decodeKeyQuota, type KeyQuota } from "./key_quota.ts";
-import {
-  decodeKey,
-  decodeProducer,
-  isKeyForMs,
-  KEY_CHARACTERS,
-  KEY_FOR_RANGE,
-  PRODUCER_EXPECTED,
-} from "./options.ts";
+import { decodeKey, decodeProducer, isKeyForMs, KEY_CHARACTERS, KEY_FOR_RANGE, PRODUCER_EXPECTED } from "./options.ts";
 
 /** The options that the fields of an event set. Its priority and its retention are among the headers. */
 export type EventOptions = Pick<
@@ -35,7 +28,6 @@ export type EventOptions = Pick<
   | "timeZone"
   | "ttlMs"
   | "time"
-  | "copy"
   | "via"
 >;
 
@@ -55,7 +47,6 @@ interface FieldValues extends Required<Pick<EventOptions, "key" | "producer" | "
   readonly priority: number;
   readonly retain: boolean;
   readonly original_time: string;
-  readonly copy: boolean;
 }
 
 /** The name of a field, besides those for the topic and the payload. */
@@ -108,7 +99,6 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
     retain: flag,
     time,
     original_time: time,
-    copy: flag,
     via: {
       expected: `a list of identities of buses, ${MAX_HOPS} at most`,
       parse: (value) => isVia(value) ? value : undefined,
@@ -210,7 +200,7 @@ function quoteValue(value: unknown): string {
 }
 
 function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): EventOptions {
-  const { key, producer, due, cron, tz, ttl, ttl_ms, priority, retain, time, original_time, copy, via } = values;
+  const { key, producer, due, cron, tz, ttl, ttl_ms, priority, retain, time, original_time, via } = values;
   if (ttl !== undefined && ttl_ms !== undefined) refuse("ttl_ms", "does not go with ttl; write one of them");
   let headers = values.headers && checkHeaders(values.headers, (reason) => refuse("headers", `are invalid: ${reason}`));
   if (priority !== undefined) headers = { ...headers, [PRIORITY_HEADER]: `${priority}` };
@@ -227,7 +217,6 @@ function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): Even
   if (tz !== undefined) options.timeZone = tz;
   if ((ttl ?? ttl_ms) !== undefined) options.ttlMs = ttl ?? ttl_ms;
   if ((original_time ?? time) !== undefined) options.time = original_time ?? time;
-  if (copy) options.copy = true;
   if (via !== undefined) options.via = via;
   return options;
 }

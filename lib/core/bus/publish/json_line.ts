@@ -5,12 +5,13 @@
  *
  * @module
  */
-import { extractRawField, JsonText, parsePlainJson } from "../../../platform/encoding/json.ts";
+import { extractRawField, JsonText, minifyJson, parsePlainJson } from "../../../platform/encoding/json.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { isRecord } from "../../../platform/runtime/options.ts";
 import { readText } from "../../event/charset.ts";
 import type { SeriesEvent } from "./batch.ts";
 import { type EventOptions, parseEventContent, parseEventOptions, type RefuseField } from "./fields.ts";
+import { findOrigin, markCopy, removeOrigin, UNKNOWN_BUS } from "./origin.ts";
 
 /** A line is not an event. The message says why. */
 export class EventLineError extends Error {
@@ -22,19 +23,6 @@ const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}';
 
 /** The fields of a line that are not options. Naming them saves the search for a near miss. */
 const OWN_FIELDS = ["topic", "payload", "id"];
-
-/** Whether a line with an `id` and a time may repeat a stored event. */
-export type CopyTest = (id: unknown, event: SeriesEvent) => boolean;
-
-/** Options of {@linkcode parseEventLine}. */
-export interface EventLineOptions {
-  /** Decides for each line with an `id` and a time. `@default all such lines are copies` */
-  readonly isCopy?: CopyTest;
-  /** Whether a line with an `id` becomes a new event, without its time. `@default {false}` */
-  readonly republishes?: boolean;
-  /** The options and headers that apply where the line has none. */
-  readonly defaults?: EventOptions;
-}
 
 const refuseField: RefuseField = (name, problem) => {
   throw new EventLineError(`${name} ${problem}`);
@@ -63,21 +51,15 @@ export function decodeEventLines(bytes: Uint8Array, contentType = ""): string {
 /**
  * Parses a line. A payload other than a string keeps the characters that it has in the line, white space included.
  *
- * @returns the event; its topic has not been checked
+ * @param defaults the options and headers that apply where the line has none
+ * @returns the event, whose topic has not been checked. With an `id` and a time, and without a key, it is a copy
  * @throws {EventLineError} If the line is not JSON, or a field is missing or wrong.
  */
-export function parseEventLine(
-  line: string,
-  { isCopy = () => true, republishes = false, defaults }: EventLineOptions = {},
-): SeriesEvent {
+export function parseEventLine(line: string, defaults?: EventOptions): SeriesEvent {
   const fields = parseObject(line);
   const { id = null, topic, payload, payload_text, payload_base64 } = fields;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
-  const options = parseEventOptions(
-    fields,
-    refuseField,
-    id === null ? OWN_FIELDS : listOutputFields(fields, republishes),
-  );
+  const options = parseEventOptions(fields, refuseField, id === null ? OWN_FIELDS : listOutputFields(fields));
   const json = typeof payload === "string" ? undefined : extractRawField(line, "payload");
   const content = parseEventContent(
     { payload: json === undefined ? payload : new JsonText(json), payload_text, payload_base64 },
@@ -86,14 +68,22 @@ export function parseEventLine(
   );
   const event = { topic, payload: content.payload, ...defaults, ...options };
   if (content.headers !== undefined) event.headers = content.headers;
-  return options.time !== undefined && id !== null && isCopy(id, event) ? { ...event, copy: true } : event;
+  const { time, headers, via } = options;
+  if (time === undefined || id === null || event.key !== undefined) return event;
+  // JavaScript would round an id of 64 bits.
+  const exactId = typeof id === "string" ? id : new JsonText(minifyJson(extractRawField(line, "id") ?? ""));
+  return { ...event, ...markCopy(findOrigin({ id: exactId, time, topic, headers, via }, UNKNOWN_BUS), event.headers) };
 }
 
 /** Returns the fields that are not options in a line with an `id`, such as Ollie prints for an event or a job. */
-function listOutputFields({ group, state }: Readonly<Record<string, unknown>>, republishes: boolean): string[] {
-  const names = republishes ? [...OWN_FIELDS, "time", "original_time"] : OWN_FIELDS;
+function listOutputFields({ group, state }: Readonly<Record<string, unknown>>): string[] {
   // The `due` of a job is the time of its next attempt.
-  return group !== undefined && state === "retrying" ? [...names, "due"] : names;
+  return group !== undefined && state === "retrying" ? [...OWN_FIELDS, "due"] : OWN_FIELDS;
+}
+
+/** Returns an event without its time and its origin, for a bus without headers. Each line of an export has those. */
+export function removeHistory(event: SeriesEvent): SeriesEvent {
+  return { ...event, time: undefined, headers: removeOrigin(event.headers) };
 }
 
 function parseObject(line: string): Readonly<Record<string, unknown>> {

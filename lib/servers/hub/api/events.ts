@@ -275,7 +275,7 @@ const LINE_OPTIONS = {
   retain: describeOptional(v.boolean(), RETAIN_DESCRIPTION),
   time: describeOptional(v.string(), "When the event happened. It counts only from a client that may be a link."),
   original_time: describeOptional(v.string(), "The same as `time`, which it overrides."),
-} satisfies Record<Exclude<FieldName, "key_quota" | "producer" | "copy" | "via">, v.GenericSchema>;
+} satisfies Record<Exclude<FieldName, "key_quota" | "producer" | "via">, v.GenericSchema>;
 
 /** Describes a line of a batch, without the fields that only Ollie's own clients need. `json_line.ts` parses it. */
 const BATCH_LINE = defineModel("BatchLine", "An event to publish. It needs one of the fields for a payload.", {
@@ -284,7 +284,10 @@ const BATCH_LINE = defineModel("BatchLine", "An event to publish. It needs one o
   payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
   payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
   ...LINE_OPTIONS,
-  id: describeOptional(v.unknown(), "Marks a line of a stream, which becomes a new event: its times are ignored."),
+  id: describeOptional(
+    v.unknown(),
+    "With a time, it identifies the event, so that a repeat of the line is not stored.",
+  ),
 });
 
 const LINE_ERROR = defineModel("LineError", "Reports a line of a batch that has failed.", {

@@ -90,7 +90,10 @@ export async function readPublishRequest(
   const recurrence = resolveRecurrence(resolvedTopic, timing);
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
-    throw new HttpError(400, "cannot publish a webhook on a schedule: each delivery is published once; remove ollie-cron=");
+    throw new HttpError(
+      400,
+      "cannot publish a webhook on a schedule: each delivery is published once; remove ollie-cron=",
+    );
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
   const validHeaders = normalizeHeaders(resolvedTopic, { ...marked, ...optionHeaders });

@@ -10,7 +10,12 @@ import type { BatchEvent, Published, RawBus } from "../../../core/bus/bus.ts";
 import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import type { EventOptions } from "../../../core/bus/publish/fields.ts";
-import { decodeEventLines, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import {
+  decodeEventLines,
+  EventLineError,
+  parseEventLine,
+  removeHistory,
+} from "../../../core/bus/publish/json_line.ts";
 import { limitProducer, selectStripe } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
@@ -148,8 +153,8 @@ function splitLines(body: Uint8Array, contentType: string): string[] {
 
 async function readLine(line: string, defaults: EventOptions, options: BatchOptions): Promise<BatchEvent> {
   const { capabilities, maxBytes } = options;
-  // A client may post the lines of a stream back to the same bus.
-  const { topic, payload: sent, ...requested } = parseEventLine(line, { defaults, republishes: true });
+  const event = parseEventLine(line, defaults);
+  const { topic, payload: sent, ...requested } = capabilities.headers ? event : removeHistory(event);
   checkTopic(topic);
   const content = adaptTextMark({ payload: sent, headers: requested.headers }, capabilities);
   const payload = toPayloadBytes(topic, content.payload);
