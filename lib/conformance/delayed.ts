@@ -135,6 +135,22 @@ async function checkFreedKey(bus: RawBus): Promise<void> {
   assert.deepEqual(await takeTexts(events, 1), ["at once"]);
 }
 
+/** Repeats a delayed event with a key before and after it is due, and once more after a later one has taken the key. */
+async function checkRepeat(bus: RawBus): Promise<void> {
+  await using events = await awaitReady(bus.subscribe("n"));
+  const options = { due: new Date(Date.now() + 30).toISOString(), key: "k" };
+  await bus.publish("n", "reminder", options);
+  await bus.publish("n", "reminder", options);
+  assert.deepEqual(await takeTexts(events, 1), ["reminder"]);
+  assert.equal((await bus.publish("n", "repeat", options)).duplicate, true);
+  const { id } = await bus.publish("n", "next", { due: FAR_FUTURE, key: "k" });
+  assert.equal((await bus.publish("n", "repeat", options)).duplicate, true);
+  if (bus.later !== undefined) assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
+  for (const payload of ["other", "repeat"]) await bus.publish("n", payload, { ...options, key: "other" });
+  await bus.publish("n", "last");
+  assert.deepEqual(await takeTexts(events, 2), ["other", "last"]);
+}
+
 /** Tests the delayed events of a backend. */
 export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
@@ -144,4 +160,5 @@ export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
   testOn(backend, "a key replaces only the delayed event of its own topic", checkKeyTopics);
   testOn(backend, "the key of a delayed event is free once that is cancelled or published", checkFreedKey);
+  testOn(backend, "a delayed event with the same key and due time is published once", checkRepeat);
 }

@@ -213,7 +213,7 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["lastingKeys", { keyForMs: 60_000 }],
   ["lastingKeys", { key: "k", keyForMs: 0 }],
   ["lastingKeys", { key: "k", keyForMs: 366 * 86_400_000 }],
-  ["lastingKeys", { key: "k", keyForMs: 60_000, due: "2100-01-01T00:00:00Z" }],
+  ["lastingKeys", { key: "k", keyForMs: 60_000, cron: "0 3 1 1 *", timeZone: "UTC" }],
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
   ["producers", { producer: { id: "a\0b", sequence: 0, oldest: 0 } }],
   ["expiry", { ttlMs: -1 }],

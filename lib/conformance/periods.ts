@@ -3,7 +3,7 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import type { Published, RawBus, RawSubscribeOptions, RawSubscription } from "../core/bus/bus.ts";
+import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../core/bus/bus.ts";
 import { readHistoryPage } from "../servers/shared/history.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
@@ -13,6 +13,11 @@ import { awaitReady, REJECT_ON_LOSS, take, takeTexts } from "./support/reading.t
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));
 
 const ORIGINAL_TIME = "2026-05-08T12:34:56.123456789Z";
+
+/** Returns the options of an imported line with an id. */
+function toCopy(id: string): RawPublishOptions {
+  return { time: ORIGINAL_TIME, headers: { "copy-of": `${ORIGINAL_TIME} - ${id}` } };
+}
 
 /** Where a subscription begins, and which events of the history it returns then. */
 interface Period {
@@ -201,7 +206,7 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   "as many last events as requested, among copies of one time": async (bus, topic) => {
     for (const name of ["c", "b", "a"]) {
-      await bus.publish(`${topic}.${name}`, "1", { time: ORIGINAL_TIME, copy: true });
+      await bus.publish(`${topic}.${name}`, "1", toCopy("plain"));
       assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 1 }, until: "now" }), "1");
     }
     assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 3 }, until: "now" }), "1 1 1");
@@ -238,8 +243,6 @@ const CASES: Readonly<Record<string, Case>> = {
       published.map((first) => ({ ...first, duplicate: true })),
     );
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 1");
-    // A link or an import would merge equal events of one time.
-    assert.equal(new Set(published.map(({ time }) => time)).size, 3);
   },
   "copies of three times with one idempotency key": async (bus, topic) => {
     const publish = (day: number) => bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, key: topic });
@@ -247,19 +250,25 @@ const CASES: Readonly<Record<string, Case>> = {
     assert.deepEqual([await publish(2), await publish(3)], [first, first]);
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
   },
-  "equal copies without an idempotency key, whatever their headers": async (bus, topic) => {
-    await bus.ping();
-    for (const headers of [undefined, undefined, { a: "b" }]) {
-      await bus.publish(topic, "1", { time: ORIGINAL_TIME, copy: true, headers });
+  "one copy for each origin, whatever their payloads": async (bus, topic) => {
+    const ids = ["1", "2", "1", "plain", "plain", "2"];
+    for (const [at, id] of ids.entries()) {
+      const { duplicate = false } = await bus.publish(topic, id === "plain" ? `${at}` : "1", toCopy(id));
+      assert.equal(duplicate, ids.indexOf(id) < at);
     }
-    const expected = bus.capabilities.backdating ? "1" : "1 1 1";
-    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), expected);
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 3");
+  },
+  "a new event for the headers of a copy, without its time": async (bus, topic) => {
+    const { headers } = toCopy("1");
+    for (const options of [toCopy("1"), { headers }, { headers }]) await bus.publish(topic, "1", options);
+    await using events = bus.subscribe(topic, { from: "start", until: "now" });
+    assert.deepEqual((await take(events, Infinity)).map(({ headers }) => headers), [headers, undefined, undefined]);
   },
   "equal events with a time that are not copies": async (bus, topic) => {
     const publish = (headers?: Record<string, string>) => bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });
     const published = [await publish(), ...await Promise.all([publish(), publish({ a: "b" }), publish()])];
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 1 1");
-    assert.equal(new Set(published.map(({ time }) => time)).size, 4);
+    assert.equal(new Set(published.map(({ id }) => id)).size, 4);
   },
   "each event since a time, and none twice in three runs with one cursor": async (bus, topic) => {
     let text: string | undefined;

@@ -24,7 +24,7 @@ import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { measureStoredEvent } from "../store/event_table.ts";
-import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
+import { cancelSchedule, checkEvent, Ledger, LEDGER_SCHEMA, type NewEvent } from "../store/ledger.ts";
 import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
@@ -179,16 +179,17 @@ export class MemoryBus extends AbstractBus {
     }
   }
 
-  /** Publishes an event once. The ledger gets only schedules, so it needs no times of ids. */
+  /** Publishes an event once. The ledger gets only schedules, so it needs no keys and no times of ids. */
   #record(event: NewEvent): Published {
-    const { topic, origin, schedule, replaces } = event;
+    const { topic, origin, schedule, advance, replaces } = event;
     const key = origin === undefined ? event.key : event.headers?.[ORIGIN_HEADER];
-    // The key of a delayed or a recurring event names its schedule.
-    if (key !== undefined && schedule === undefined && replaces === undefined) {
-      return this.#keys.publishOnce(topic, key, () => this.#deliver(event));
-    }
-    if (this.#ledger === undefined || !needsLedger(event)) return this.#deliver(event);
-    return new Ledger(this.#ledger, this.#clock, () => "").publish(event, () => this.#deliver(event));
+    const deliver = () => {
+      if (replaces !== undefined && this.#ledger !== undefined) cancelSchedule(this.#ledger, replaces);
+      return this.#deliver(event);
+    };
+    const deliverOnce = key === undefined ? deliver : () => this.#keys.publishOnce(topic, key, deliver);
+    if (this.#ledger === undefined || (schedule ?? advance) === undefined) return deliverOnce();
+    return new Ledger(this.#ledger, this.#clock, () => "").publish({ ...event, key: undefined }, deliverOnce);
   }
 
   #deliver({ topic, payload, headers, via, time: originalTime }: NewEvent): Published {

@@ -29,6 +29,7 @@ import {
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import {
   BusError,
   locateText,
@@ -48,7 +49,7 @@ import {
   parseStoredHeaders,
   readHeaders,
 } from "./headers.ts";
-import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
+import { type MsgRequest, RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
 import { type Schedule, ScheduleIndex } from "./schedule_index.ts";
@@ -79,6 +80,9 @@ const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";
  */
 const CANCEL_MARGIN_MS = 250;
 
+/** Time after its due time in which a search expects an event of a running server, in milliseconds. */
+const FIRING_MS = 5000;
+
 /** Upper bound of the headers that the server adds to a due event, in bytes, apart from the subjects in them. */
 const SERVER_HEADER_BYTES = 300;
 
@@ -95,6 +99,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   readonly #lastChanges = new Map<string, Promise<unknown>>();
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
   readonly #pendingSourceChecks = new Map<ScheduleKind, Promise<StreamConfig>>();
+  readonly #searches = new SingleFlight();
 
   constructor(busStream: Stream, retained: NatsRetainedEvents) {
     this.#busStream = busStream;
@@ -138,26 +143,50 @@ export class NatsDelayedEvents implements DelayedEvents {
     });
   }
 
-  /** Publishes an event that was due at once, and then removes the earlier schedule with its topic and key. */
+  /**
+   * Publishes an event that was due at once, unless the server has published it from its schedule. Then removes the
+   * earlier schedule with its topic and key.
+   */
   supersede(
     event: NewEvent,
     publish: (onRepeat: NatsPublishOptions["onRepeat"]) => Promise<Published>,
   ): Promise<Published> {
     let firstAttempt: StoredMsg | null | undefined;
-    const publishing = publish((first) => firstAttempt = first);
-    const cancelEarlier = async (id: string) => {
+    const id = deriveScheduleId(event.topic, event.payload, event.options);
+    const { due = "" } = event.options;
+    const publishNew = () => publish((first) => firstAttempt = first);
+    // An event that needs no search keeps its place among the others.
+    const isRecent = Date.now() - parseEpochMs(due) < this.#busStream.duplicateWindowMs;
+    const publishing = isRecent ? undefined : publishNew();
+    const cancelEarlier = async () => {
       // The first attempt may have ended before this step, but a retry must spare what was scheduled since.
       if (firstAttempt === undefined || await this.#isScheduledBefore(id, firstAttempt)) await this.cancel(id);
     };
     // The change awaits it only after the earlier ones.
-    publishing.catch(() => {});
+    publishing?.catch(() => {});
     return this.#change(`publish ${JSON.stringify(event.topic)}`, event, async () => {
-      const published = await publishing;
-      await cancelEarlier(deriveScheduleId(event.topic, event.payload, event.options)).catch((error) => {
+      if (isRecent && await this.#hasFired(id, event, due)) return { id, time: due, duplicate: true };
+      const published = await (publishing ?? publishNew());
+      await cancelEarlier().catch((error) => {
         throw toUnacknowledgedError(error);
       });
       return published;
     });
+  }
+
+  /** Whether the server has published a schedule with this due time, or is about to. This follows the event's way. */
+  async #hasFired(id: string, { topic, options: { key = "" } }: NewEvent, due: string): Promise<boolean> {
+    const side = await this.#findStream(id);
+    if (side === undefined) return false;
+    const schedule = await this.#fetchSchedule(side, id);
+    if (schedule !== null && findHeaderValue(parseStoredHeaders(schedule), DUE_HEADER) === due) return true;
+    const subject = topicToSubject(this.#busStream.prefix, topic);
+    for (const [stream, name] of [[side, `${side.prefix}.due.event.${subject}`], [this.#busStream, subject]] as const) {
+      // Thousands of reminders may have one due time.
+      const keys = await this.#searches.runShared(`${name} ${due}`, () => listFiredKeys(stream, name, due));
+      if (keys.has(encodeKeyHeader(key))) return true;
+    }
+    return false;
   }
 
   /** Whether a schedule is known to have been stored before a message of the bus. */
@@ -216,7 +245,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   ): Promise<string> {
     const { via, headers, producer, key } = options;
     const scheduleHeaders = [...timeHeaders];
-    if (key !== undefined) scheduleHeaders.push([KEY_HEADER, encodeURIComponent(key.toWellFormed())]);
+    if (key !== undefined) scheduleHeaders.push([KEY_HEADER, encodeKeyHeader(key)]);
     const id = movedId ?? deriveScheduleId(topic, payload, options);
     let firstId: string | undefined;
     const onRepeat = (first: StoredMsg | null) => {
@@ -390,6 +419,25 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** Closes the stream. */
   close(): void {
     this.#sideStream.close();
+  }
+}
+
+function encodeKeyHeader(key: string): string {
+  return encodeURIComponent(key.toWellFormed());
+}
+
+/** Returns the encoded keys of the schedules that the server has published on a subject at a due time. */
+async function listFiredKeys(stream: Stream, subject: string, due: string): Promise<Set<string | undefined>> {
+  const keys = new Set<string | undefined>();
+  const endMs = parseEpochMs(due) + FIRING_MS;
+  for (let start: object = { start_time: due };;) {
+    // The library lacks the type of a request that begins at a time.
+    const query = { ...start, next_by_subj: subject } as unknown as MsgRequest;
+    const message = await stream.withReadSlot(() => stream.fetchMessage(query));
+    if (message === null || Date.parse(message.timestamp) > endMs) return keys;
+    const lines = parseStoredHeaders(message);
+    if (findHeaderValue(lines, DUE_HEADER) === due) keys.add(findHeaderValue(lines, KEY_HEADER));
+    start = { seq: message.seq + 1 };
   }
 }
 

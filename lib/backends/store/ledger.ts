@@ -6,7 +6,7 @@
  * - A retry of a producer gets the first result, and changes nothing.
  * - A key belongs to its topic. On an event, the first one wins until the key expires, even if the event is pruned.
  * - A new key beyond its quota is refused.
- * - On a schedule, the last one wins. The key is free once the schedule has ended or was cancelled.
+ * - On a schedule, the last one wins. Its event is published with a key for its due time, which a repeat has, too.
  *
  * @module
  */
@@ -119,9 +119,9 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   }
   if (due === undefined) return event;
   const id = deriveScheduleId(topic, payload, options);
-  const overdue = resolveOverdue(options, clock);
+  const overdue = resolveOverdue(topic, options, clock);
   return overdue
-    ? { ...event, headers: overdue.headers, replaces: id }
+    ? { ...event, headers: overdue.headers, key: overdue.key, replaces: id }
     : { ...event, schedule: { id, key: options.key, due } };
 }
 
@@ -171,13 +171,13 @@ export class Ledger {
         markPublic(`cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`),
       );
     }
-    if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
-    if (key === undefined || replaces !== undefined) return append();
+    if (key === undefined) return append();
 
     const now = toEpochMs(this.#clock());
     const first = this.#sql.get<{ id: string }>(SELECT_KEY, topic, key, now);
     if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
-    if (keyQuota !== undefined && this.#isFull(keyQuota, now)) throw new KeyQuotaError(topic);
+    this.#checkQuota(event);
+    if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
     const published = append();
     const keyForMs = Math.ceil(event.keyForMs ?? DEFAULT_KEY_FOR_MS);
     if (keyQuota !== undefined) this.#countKey(keyQuota, now, keyForMs);
@@ -188,8 +188,10 @@ export class Ledger {
     return published;
   }
 
-  #isFull({ user, limit }: KeyQuota, now: number): boolean {
-    return (this.#sql.get<{ count: number }>(COUNT_KEYS, user, now)?.count ?? 0) >= limit;
+  #checkQuota({ topic, keyQuota }: NewEvent): void {
+    if (keyQuota === undefined) return;
+    const count = this.#sql.get<{ count: number }>(COUNT_KEYS, keyQuota.user, toEpochMs(this.#clock()))?.count ?? 0;
+    if (count >= keyQuota.limit) throw new KeyQuotaError(topic);
   }
 
   #countKey({ user }: KeyQuota, now: number, keyForMs: number): void {
@@ -199,12 +201,16 @@ export class Ledger {
   }
 
   #addSchedule(event: NewEvent, schedule: NonNullable<NewEvent["schedule"]>): Published {
-    const { id, cron = null, timeZone: zone = null } = schedule;
+    const { id, key, cron = null, timeZone: zone = null } = schedule;
+    this.#checkQuota(event);
     // A deployment that runs during a downtime must not drop the occurrence that was missed.
     const select = "SELECT due, last, since FROM schedules WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
     const existing = this.#sql.get<ScheduleTimes>(select, id, cron, zone, toEpochMs(this.#clock()) + MAX_SKEW_MS);
     const { due, last = null, since = null } = existing ?? schedule;
-    const metadata = formatMetadata(event, schedule.key);
+    const metadata = formatMetadata(
+      event,
+      key ? { key, keyForMs: event.keyForMs, keyUser: event.keyQuota?.user } : undefined,
+    );
     const values = [id, due, event.topic, cron, zone, last, since, metadata, event.payload];
     this.#sql.run("INSERT OR REPLACE INTO schedules VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", ...values);
     return { id, time: due };

@@ -8,8 +8,8 @@ import type { Published } from "../../core/bus/bus.ts";
 import type { OnPage } from "../../core/bus/catalog.ts";
 import { compareDueTimes, type DelayedEvent, type DelayedEvents } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
-import { deductLateness } from "../../core/bus/publish/options.ts";
-import { hashScheduleKey, unscopeKey } from "../../core/bus/publish/recurrence.ts";
+import { deductLateness, isKeyForMs } from "../../core/bus/publish/options.ts";
+import { formatDueKey, hashScheduleKey, isKeyedScheduleId, unscopeKey } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -291,7 +291,8 @@ export class Schedules implements DelayedEvents {
       if (event === undefined) continue;
       const { topic, payload, via } = event;
       const headers = deductLateness(event.headers, toEpochMs(host.clock()) - dueAt);
-      changes.push(host.publish({ topic, payload, headers, via, advance }).then(({ id }) => ids?.push(id)));
+      const key = advance.next === undefined ? readDueKey(sql, event) : undefined;
+      changes.push(host.publish({ topic, payload, headers, via, advance, ...key }).then(({ id }) => ids?.push(id)));
       if ((bytes += payload.length) > DUE_BATCH.bytes) break;
     }
     for (const result of await Promise.allSettled(changes)) {
@@ -324,6 +325,20 @@ function readEvent(sql: Sqlite, id: string): EventParts | undefined {
   const select = "SELECT due, topic, metadata, payload FROM schedules WHERE id = ?";
   const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
   return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
+}
+
+/** Returns the key with which a delayed event is published, if it has one. */
+function readDueKey(sql: Sqlite, { id, time }: EventParts): Pick<NewEvent, "key" | "keyForMs" | "keyQuota"> {
+  if (!isKeyedScheduleId(id)) return {};
+  const select = "SELECT metadata ->> 'keyForMs' AS keyForMs, CAST(metadata ->> 'keyUser' AS TEXT) AS user " +
+    "FROM schedules WHERE id = ? AND json_valid(metadata)";
+  const { keyForMs, user } = sql.get<{ keyForMs: unknown; user: string | null }>(select, id) ?? {};
+  return {
+    key: formatDueKey(id, time),
+    keyForMs: isKeyForMs(keyForMs) ? keyForMs : undefined,
+    // The quota had room when the schedule was added.
+    keyQuota: user ? { user, limit: Infinity } : undefined,
+  };
 }
 
 /** The next step of a schedule. */

@@ -23,7 +23,9 @@ export class DefaultBus extends MemoryBus {
 
   override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     if (options === undefined || !isScheduled(options)) return await super.publish(topic, payload, options);
-    const overdue = options.cron === undefined ? resolveOverdue(normalizePublishOptions(topic, options)) : undefined;
+    const overdue = options.cron === undefined
+      ? resolveOverdue(topic, normalizePublishOptions(topic, options))
+      : undefined;
     if (overdue !== undefined) return await super.publish(topic, payload, overdue);
     throw new RefusedEventError(markPublic(`cannot schedule ${JSON.stringify(topic)}: ${REFUSAL}`), {
       code: "unsupported",

@@ -56,7 +56,7 @@ export class BusModel {
     return listCodes({
       invalid: [
         draft.key === "",
-        has("keyForMs") && (!has("key") || has("due", "cron")),
+        has("keyForMs") && (!has("key") || has("cron")),
         !Number.isInteger(draft.priority ?? 0),
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time"),
@@ -100,9 +100,9 @@ export class BusModel {
     }
     if (draft.producer !== undefined) this.#attempts.set(JSON.stringify(draft.producer), { draft, answer });
 
-    const hasEventKey = draft.key !== undefined && !isSchedule(draft);
-    const first = hasEventKey ? this.#byKey.get(formatKey(draft)) : this.#findOriginal(draft, id);
-    assert.equal(duplicate, hasEventKey && first !== undefined, "only a repeated key is a duplicate");
+    const eventKey = this.#findEventKey(draft);
+    const first = eventKey === undefined ? this.#findOriginal(draft, id) : this.#byKey.get(eventKey);
+    assert.equal(duplicate, first !== undefined, "only a repeated key or origin is a duplicate");
     if (first !== undefined) {
       assert.equal(id, first.id, "a repeat returns the first id");
       if (!first.isRemoved || this.capabilities.tombstones) assert.equal(time, first.time);
@@ -117,20 +117,27 @@ export class BusModel {
       assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
     }
     const event = { id, time, draft, isRemoved: false };
-    if (hasEventKey) this.#byKey.set(formatKey(draft), event);
+    if (eventKey !== undefined) this.#byKey.set(eventKey, event);
     this.log.push(event);
     for (const group of this.groups.values()) group.add(event);
     return isExpired(event) ? undefined : event;
   }
 
+  /** Returns the key by which the bus recognizes a repeat of an event that it publishes at once. */
+  #findEventKey(draft: Draft): string | undefined {
+    if (draft.cron !== undefined || isDelayed(draft)) return undefined;
+    if (draft.key !== undefined) return `${formatKey(draft)} ${draft.due}`;
+    const { backdating, deduplication } = this.capabilities;
+    const origin = draft.headers?.["copy-of"];
+    return origin !== undefined && deduplication && !backdating ? `${draft.topic} ${origin}` : undefined;
+  }
+
   /** Returns the stored event that a copy without a key repeats. */
   #findOriginal(draft: Draft, answeredId: string): ModelEvent | undefined {
-    if (draft.time === undefined || !isCopy(draft) || !this.capabilities.backdating) return undefined;
-    const equal = this.stored.filter(({ draft: { time, topic, payload } }) =>
-      time === draft.time && topic === draft.topic && payload === draft.payload
-    );
-    // The bus may also recognize a copy that it had to date later.
-    return equal.find(({ time }) => time === draft.time) ?? equal.find(({ id }) => id === answeredId);
+    if (!this.capabilities.backdating) return undefined;
+    const same = this.stored.filter((event) => hasSameOrigin(event.draft, draft));
+    // A line without a bus may match several. The bus may also recognize a copy that its key has let in.
+    return same.find(({ id }) => id === answeredId) ?? same.find(({ draft }) => draft.key === undefined);
   }
 
   #schedule(draft: Draft, answer: Published): void {
@@ -464,7 +471,9 @@ function listCodes(rules: Record<string, (boolean | undefined)[]>): string[] {
   return Object.keys(rules).filter((code) => rules[code].includes(true));
 }
 
-/** Whether a bus with `backdating` recognizes an event by its time, topic and payload. */
-function isCopy({ copy, via, key }: Draft): boolean {
-  return key === undefined && (copy === true || Boolean(via?.length));
+/** Whether two events are copies with the same topic, time and id, and not from two different buses. */
+function hasSameOrigin(...drafts: [Draft, Draft]): boolean {
+  const [a, b] = drafts.map(({ topic, headers }) => headers?.["copy-of"]?.split(" ").concat(topic));
+  return a !== undefined && b !== undefined &&
+    a.every((part, at) => part === b[at] || part === "-" || b[at] === "-");
 }

@@ -1,5 +1,6 @@
 /** A SQLite bus as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
+import { toCopy } from "../../support/copies.ts";
 import { pruneDatabase } from "../../support/prune.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";
@@ -17,7 +18,7 @@ async function withClock<Result>(aheadMs: number, action: () => Promise<Result>)
 test("copies keep their time and order, are stored once, and age from their arrival", async (bus, path) => {
   await bus.publish("a", "new");
   const copies = await Promise.all(
-    ["2", "1", "2", "", ""].map((payload) => bus.publish("a", payload, { time: OLD, copy: true })),
+    ["2", "1", "2", "", ""].map((payload) => bus.publish("a", payload, toCopy({ time: OLD }, `"${payload}"`))),
   );
   assert.deepEqual(copies.map(({ time }) => time), Array(5).fill(OLD));
   assert.deepEqual(await readTexts(bus), ["2", "1", "", "new"]);
@@ -26,14 +27,12 @@ test("copies keep their time and order, are stored once, and age from their arri
   assert.equal((await withClock(2 * DAY_MS, () => pruneDatabase(path, { olderThanMs: DAY_MS }))).events, 4);
 });
 
-test("a copy repeats only a stored event with the same time, topic and payload, and no key", async (bus) => {
+test("a copy repeats only a stored event with the same time, topic and id, and no key", async (bus) => {
   const copy = async (topic: string, nanoseconds: number, key?: string) =>
-    (await bus.publish(topic, "same", { time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, copy: true, key }))
+    (await bus.publish(topic, "same", toCopy({ time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, key })))
       .id;
   const ids = [await copy("a/b", 1), await copy("b", 1), await copy("a/b", 0), await copy("a/b", 2)];
   ids.push(await copy("a/b", 1, "k"));
-  // The search for a free time goes on after a millisecond.
-  ids.push(await copy("a/b", 1_000_000), await copy("a/b", 1_000_001), await copy("a/b", 1, "l"));
   assert.equal(new Set(ids).size, ids.length);
   assert.deepEqual([await copy("a/b", 1), await copy("b", 1)], ids.slice(0, 2));
   await bus.prune({ keep: 0 });
@@ -44,7 +43,7 @@ test("a copy repeats only a stored event with the same time, topic and payload, 
 test("copies with the same time stay in the order of their arrival", async (bus) => {
   // Their numbers outgrow one digit of an id.
   const texts = Array.from({ length: 40 }, (_, at) => `${at}`);
-  await bus.publishBatch(texts.map((payload) => ({ topic: "a", payload, options: { time: OLD, copy: true } })));
+  await bus.publishBatch(texts.map((payload) => ({ topic: "a", payload, options: toCopy({ time: OLD }, payload) })));
   assert.deepEqual(await readTexts(bus), texts);
 });
 

@@ -14,6 +14,7 @@ import type { RawBus, RawPublishOptions } from "../../../lib/backends/mod.ts";
 import { chooseRuns } from "../../../lib/conformance/model/property.ts";
 import type { Published } from "../../../lib/core/bus/bus.ts";
 import { hasCode } from "../../../lib/platform/runtime/errors.ts";
+import { toCopy } from "../../support/copies.ts";
 import { until } from "../../support/deadline.ts";
 import { randomNumbers } from "../../support/random.ts";
 import { storedTexts } from "../../support/reading.ts";
@@ -163,12 +164,13 @@ class History implements AsyncDisposable {
     const payload = `event ${number}, ${kind}`;
     const producerId = `producer ${Number(hasHeaders)}`;
     const sequence = this.#events.filter(({ options }) => options.producer?.id === producerId).length;
+    const headers = hasHeaders ? { number: `${number}` } : undefined;
     const options: RawPublishOptions = {
-      ...hasHeaders && { headers: { number: `${number}` } },
+      ...headers && { headers },
       ...kind.includes("key") && { key: payload },
       ...kind.includes("producer") && { producer: { id: producerId, sequence, oldest: 0 } },
       ...kind.includes("delayed") && { due: new Date(Date.now() + DELAY_MS).toISOString() },
-      ...kind === "copied" && { time: new Date(Date.UTC(2020, 0, 1, 0, number)).toISOString(), copy: true },
+      ...kind === "copied" && toCopy({ time: `2020-01-01T00:0${number % 3}:00.000000000Z`, headers }, `${number}`),
     };
     const event = { payload, kind, options, mayBeStored: false };
     this.#events.push(event);

@@ -85,12 +85,12 @@ Deno.test("pub --json --key-for refuses a line without a key, which each run wou
   assert.match(stderr, /line 1.*key/);
 });
 
-Deno.test("pub refuses --key-for without a key, with a schedule, and beyond its maximum", async () => {
+Deno.test("pub refuses --key-for without a key, with --cron, and beyond its maximum", async () => {
   using directory = temporaryDirectory();
   for (
     const [args, reason] of [
       [["--key-for", "1d"], /--key-for needs --key/],
-      [["--key", "k", "--key-for", "1d", "--in", "1h"], /lasts as long as the schedule/],
+      [["--key", "k", "--key-for", "1d", "--cron", "@daily"], /lasts as long as the schedule/],
       [["--key", "k", "--key-for", "366d"], /from 1 ms to 365 days/],
     ] as const
   ) {

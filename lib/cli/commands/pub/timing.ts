@@ -18,7 +18,7 @@ import { logLine } from "../../output/failure.ts";
  * Reads when events are due, and when they and their keys expire.
  *
  * @param topic the topic of the events, for errors
- * @param values at most one of `--in`, `--at`, `--cron` and `--key-for`
+ * @param values at most one of `--in`, `--at` and `--cron`
  * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own
  * @throws {UsageError} If the option is not a length of time, a time, or a cron expression that occurs.
@@ -29,9 +29,8 @@ export async function parseTiming(
 ): Promise<() => RawPublishOptions> {
   const { in: delay, at, cron, tz, ttl, "key-for": keyFor } = values;
   const ttlMs = ttl === undefined ? undefined : parseDuration(ttl, "--ttl");
-  if (keyFor !== undefined) {
-    const keyForMs = parseDuration(keyFor, "--key-for");
-    if (isKeyForMs(keyForMs)) return () => ({ keyForMs, ttlMs });
+  const keyForMs = keyFor === undefined ? undefined : parseDuration(keyFor, "--key-for");
+  if (keyForMs !== undefined && !isKeyForMs(keyForMs)) {
     throw new UsageError(`--key-for takes a time ${KEY_FOR_RANGE}, not ${JSON.stringify(keyFor)}`);
   }
   try {
@@ -45,12 +44,12 @@ export async function parseTiming(
   }
   if (delay !== undefined) {
     const milliseconds = parseDuration(delay, "--in");
-    return () => ({ due: formatEpochMs(Date.now() + milliseconds), ttlMs });
+    return () => ({ due: formatEpochMs(Date.now() + milliseconds), ttlMs, keyForMs });
   }
-  if (at === undefined) return () => ({ ttlMs });
+  if (at === undefined) return () => ({ ttlMs, keyForMs });
   const startedAt = formatEpochMs(Date.now());
   const due = parseFutureTime(at, "--at");
   // A script may compute a time that is overdue, and its event must not be lost.
   if (due < startedAt) logLine("ollie pub", `--at ${at} has passed: publishing now`);
-  return () => ({ due, ttlMs });
+  return () => ({ due, ttlMs, keyForMs });
 }

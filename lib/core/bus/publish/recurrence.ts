@@ -100,6 +100,11 @@ export function hashScheduleKey(topic: string, key: string | readonly unknown[])
   return `key-${hash("sha256", JSON.stringify([topic, key]), "hex").slice(0, 20)}`;
 }
 
+/** Returns the idempotency key with which a delayed event that has a key is published, once it is due. */
+export function formatDueKey(scheduleId: string, due: string): string {
+  return `${scheduleId} ${due}`;
+}
+
 /**
  * Returns a key that no other user has. With another user's idempotency key or producer, a client could suppress an
  * event, or discover its id.

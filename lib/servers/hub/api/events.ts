@@ -214,7 +214,7 @@ export const PUBLISH = {
     ttl_ms: describeOptional(v.string(), TTL_MS_DESCRIPTION),
     key_for: describeOptional(
       v.string(),
-      "Remembers the idempotency key for a duration such as `30d`, up to `365d`. It does not go with `due` or `cron`.",
+      "Remembers the idempotency key for a duration such as `30d`, up to `365d`. It does not go with `cron`.",
     ),
     priority: describeOptional(v.string(), PRIORITY_DESCRIPTION),
     retain: describeOptional(v.string(), RETAIN_DESCRIPTION),
@@ -223,7 +223,7 @@ export const PUBLISH = {
     "Idempotency-Key": describeOptional(
       v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_KEY_CHARACTERS, KEY_EXPECTED)),
       "A request that repeats a topic and key within two minutes, or within `key_for`, publishes nothing. " +
-        "With `due` or `cron`, it replaces the waiting schedule, or adds another once that has fired.",
+        "With `due` or `cron`, it replaces the waiting schedule. After that has fired, the same `due` is a repeat.",
       "order-5",
     ),
   }),

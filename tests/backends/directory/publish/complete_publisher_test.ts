@@ -6,6 +6,7 @@ import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { RefusedEventError } from "../../../../mod.ts";
 import { captureConsole } from "../../../support/console.ts";
+import { toCopy } from "../../../support/copies.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { needsLinux } from "../../../support/linux.ts";
@@ -17,7 +18,7 @@ import { listNames, readPayloads } from "../bus_files.ts";
 
 const time = "2026-05-03T03:09:37.000000009Z";
 const via = [generateIdentity()];
-const [copyId, nextId] = ["09", "10"].map((ns) => `2026-05-03T03:09:37,0000000${ns}+00:00_n`);
+const [copyId, nextId] = ["09Z", "10+0000"].map((end) => `2026-05-03T03:09:37,0000000${end}_n`);
 
 Deno.test("a copy has the time of the event that it is a copy of", async () => {
   using directory = temporaryDirectory();
@@ -39,9 +40,9 @@ Deno.test("an event that is copied again is not written, also if a link copied i
   await using events = bus.subscribe(">");
   await events.ready;
   const headers = { a: "1" };
-  const first = await bus.publish("n", "1", { time, via, headers });
-  for (const options of [{ time, via, headers }, { time, copy: true, headers }, { time, copy: true }]) {
-    assert.deepEqual(await bus.publish("n", "1", options), first);
+  const first = await bus.publish("n", "1", toCopy({ time, via, headers }));
+  for (const options of [{ time, via, headers }, { time, headers }]) {
+    assert.deepEqual(await bus.publish("n", "1", toCopy(options)), { ...first, duplicate: true });
   }
   await bus.publish("n", "2");
   assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
@@ -49,11 +50,11 @@ Deno.test("an event that is copied again is not written, also if a link copied i
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
 });
 
-Deno.test("events with one time and topic but different payloads are each kept once", async () => {
+Deno.test("events with one time and topic but different origins are each kept once", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (let round = 0; round < 2; round++) {
-    for (const payload of ["a", "b", "", "aa"]) await bus.publish("n", payload, { time, via });
+    for (const payload of ["a", "b", "", "aa"]) await bus.publish("n", payload, toCopy({ time, via }, `"${payload}"`));
   }
   assert.deepEqual(readPayloads(directory.path), ["a", "b", "", "aa"]);
   assert.equal(listNames(directory.path).at(-1), "2026-05-03T03:09:37,000000012Z_n");
@@ -84,7 +85,7 @@ Deno.test("a copy replaces the partial file of a killed process", async () => {
   }
   Deno.utimeSync(`${path}/tmp/${id}`, 0, 0);
   await using bus = new DirectoryBus(path);
-  assert.equal((await bus.publish("n", "1", { time, via, headers: { a: "1" } })).id, id);
+  assert.equal((await bus.publish("n", "1", toCopy({ time, via, headers: { a: "1" } }))).id, id);
   await using events = bus.subscribe("n", { from: "start" });
   const [event] = await take(events, 1);
   assert.deepEqual([event.text(), event.via, event.headers], ["1", via, { a: "1" }]);
@@ -95,18 +96,19 @@ Deno.test("a copy waits for another process that writes the same event", async (
   using directory = temporaryDirectory();
   const { path } = directory;
   const id = "2026-05-03T03:09:37,000000009Z_n";
-  for (const part of ["tmp", "events"]) Deno.mkdirSync(`${path}/${part}`);
+  for (const part of ["tmp", "events", "via"]) Deno.mkdirSync(`${path}/${part}`);
+  Deno.writeTextFileSync(`${path}/via/${id}`, `${via[0]}\n`);
   Deno.writeTextFileSync(`${path}/tmp/${id}`, "1");
   // The file never gets so old that the publisher regards its process as killed.
   const now = realTime.dateNow;
   realTime.dateNow = () => Deno.lstatSync(path).mtime?.getTime() ?? now();
   try {
     await using bus = new DirectoryBus(path);
-    const copying = bus.publish("n", "1", { time, via });
+    const copying = bus.publish("n", "1", toCopy({ time, via }));
     await new Promise((resolve) => setTimeout(resolve));
     assert.deepEqual(listNames(path), []);
     Deno.renameSync(`${path}/tmp/${id}`, `${path}/events/${id}`);
-    assert.deepEqual(await copying, { id, time });
+    assert.deepEqual(await copying, { id, time, duplicate: true });
   } finally {
     realTime.dateNow = now;
   }
@@ -149,7 +151,7 @@ for (const [behaviour, [id, disturb]] of Object.entries(OTHER_COPIES)) {
     using _fault = disturb(file) ?? undefined;
     using _clock = steppedClock(200);
     await using bus = new DirectoryBus(path);
-    assert.equal((await within(bus.publish("n", "1", { time, copy: true }), "the copy")).id, id);
+    assert.equal((await within(bus.publish("n", "1", toCopy({ time })), "the copy")).id, id);
     assert.equal(exists(`${path}/tmp/${copyId}`), id === nextId);
   });
 }
@@ -167,7 +169,7 @@ Deno.test("a copy waits for a process that holds the lock of its file, however o
     return tryLockSync.call(this, exclusive);
   });
   await using bus = new DirectoryBus(path);
-  assert.deepEqual([(await bus.publish("n", "", { time, copy: true })).id, listNames(path)], [copyId, [copyId]]);
+  assert.deepEqual([(await bus.publish("n", "", toCopy({ time }))).id, listNames(path)], [copyId, [copyId]]);
 });
 
 Deno.test("a copy fails when it has no descriptor to check the lock of another process's file", async () => {
@@ -178,21 +180,21 @@ Deno.test("a copy fails when it has no descriptor to check the lock of another p
   using _ = replaceMethod(Deno, "openSync", (path, options) => {
     return String(path).endsWith(copyId) && !options?.createNew ? failWithoutDescriptors() : openSync(path, options);
   });
-  await assert.rejects(bus.publish("n", "1", { time, copy: true }), /too many open files/);
+  await assert.rejects(bus.publish("n", "1", toCopy({ time })), /too many open files/);
   assert(exists(`${directory.path}/tmp/${copyId}`));
 });
 
 Deno.test(
   needsLinux(
     "its way to open files",
-    "a copy fails when it has no descriptor to compare its payload with the stored one",
+    "a copy fails when it has no descriptor to read the origin of the stored one",
   ),
   async () => {
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
-    await bus.publish("n", "1", { time });
+    await bus.publish("n", "1", toCopy({ time }));
     using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
-    await assert.rejects(bus.publish("n", "1", { time, copy: true }), /too many open files/);
+    await assert.rejects(bus.publish("n", "1", toCopy({ time })), /too many open files/);
     assert.deepEqual(listNames(directory.path), [copyId]);
   },
 );
@@ -200,7 +202,7 @@ Deno.test(
 Deno.test("a copy with a new key is published although an equal event is stored", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  for (const key of [undefined, "k", "k"]) await bus.publish("n", "1", { time, key });
+  for (const key of [undefined, "k", "k"]) await bus.publish("n", "1", toCopy({ time, key }));
   assert.deepEqual(listNames(directory.path), [copyId, nextId]);
 });
 
@@ -298,8 +300,9 @@ Deno.test(
     await using bus = new DirectoryBus(directory.path);
     await assert.rejects(bus.publish("n", "keyed", { key: "k" }), { name: "RefusedEventError", code: "unsupported" });
     await bus.publish("n", "plain");
+    for (const id of ["1", "1", "2"]) await bus.publish("n", id, toCopy({ time }, id));
     await bus.ping();
-    assert.deepEqual(readPayloads(directory.path), ["local", "plain"]);
+    assert.deepEqual(readPayloads(directory.path), ["1", "2", "local", "plain"]);
   },
 );
 
@@ -326,7 +329,7 @@ Deno.test("copies with one time are stored once, with a few lookups for each", a
   using _ = replaceMethod(Deno, "lstatSync", (path) => (lookups++, lstatSync(path)));
   for (const payloads of [texts, texts.toReversed()]) {
     await using bus = new DirectoryBus(directory.path);
-    await bus.publishBatch(payloads.map((payload) => ({ topic: "n", payload, options: { time, copy: true } })));
+    await bus.publishBatch(payloads.map((payload) => ({ topic: "n", payload, options: toCopy({ time }, payload) })));
   }
   assert(lookups < 80 * texts.length, `${lookups} lookups`);
   assert.deepEqual(readPayloads(directory.path), texts);

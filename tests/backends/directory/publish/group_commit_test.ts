@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
+import { toCopy } from "../../../support/copies.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt, readPayloads, readStored } from "../bus_files.ts";
@@ -35,7 +36,7 @@ Deno.test("copies of one event that are published at once are stored once", asyn
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const time = "2026-05-03T03:09:37.000000009Z";
-  const copies = [{ time, copy: true }, { time, copy: true }, { time, via: ["0".repeat(32)] }];
+  const copies = [toCopy({ time }), toCopy({ time }), toCopy({ time, via: ["0".repeat(32)] })];
   const published = await Promise.all(copies.map((options) => bus.publish("n", "1", options)));
   assert.deepEqual([...new Set(published.map(({ id }) => id))], listNames(directory.path));
   assert.equal(listNames(directory.path).length, 1);

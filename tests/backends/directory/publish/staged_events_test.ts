@@ -5,6 +5,7 @@ import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/m
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
 import { captureConsole } from "../../../support/console.ts";
+import { toCopy } from "../../../support/copies.ts";
 import { until } from "../../../support/deadline.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -180,10 +181,11 @@ Deno.test("a copy leaves the old file with its name in tmp/ when the ledger has 
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   {
-    using _ = refuseRenames(copyId);
-    await assert.rejects(bus.publish("n", "1", { time, key: "k" }), { code: "unknown-outcome" });
-    Deno.utimeSync(`${directory.path}/tmp/${copyId}`, 1, 1);
-    await bus.publish("n", "2", { time, copy: true });
+    const name = copyId.replace("+00:00", "Z");
+    using _ = refuseRenames(name);
+    await assert.rejects(bus.publish("n", "1", { time, key: "k", via: ["0".repeat(32)] }), { code: "unknown-outcome" });
+    Deno.utimeSync(`${directory.path}/tmp/${name}`, 1, 1);
+    await bus.publish("n", "2", toCopy({ time }));
   }
   await bus.later.publishDue?.();
   assert.deepEqual(readPayloads(directory.path), ["1", "2"]);
@@ -249,7 +251,7 @@ Deno.test("a batch with a key takes a copy of a stored event for that event", as
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", "1", { time });
-  const [copy] = await Promise.all([bus.publish("n", "1", { time, copy: true }), bus.publish("n", "2", { key: "k" })]);
+  const [copy] = await Promise.all([bus.publish("n", "1", toCopy({ time })), bus.publish("n", "2", { key: "k" })]);
   assert.deepEqual([copy.id, readPayloads(directory.path).sort()], [copyId, ["1", "2"]]);
 });
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { DirectoryBus, openRawBus, type RawBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
 import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
+import { toCopy } from "../../../support/copies.ts";
 import { until } from "../../../support/deadline.ts";
 import { assertOrder, assertStages, failSyncs, recordSteps, replaceSyncs } from "../../../support/disk_steps.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -68,7 +69,7 @@ const BATCHES: Record<string, { before?: RawPublishOptions; batch: RawPublishOpt
   },
   "syncs an event with `sync: false` when a copy of it asks for that": {
     before: { headers, time, sync: false },
-    batch: [{ headers, time, copy: true }],
+    batch: [toCopy({ headers, time })],
     stages: [["sync events/a", "sync events", "sync headers/a", "sync headers"]],
   },
   "syncs events/ before the ledger forgets a batch when only that batch asks for a sync": {
@@ -126,7 +127,7 @@ Deno.test("a publisher answers in order when the syncs of later batches end firs
     // A second copy waits for a sync of the stored file.
     if (path === "events/a") return slowSync.promise;
   });
-  const publishing = [publish("copy", { time, copy: true })];
+  const publishing = [publish("copy", toCopy({ time }))];
   await until("the first batch", () => syncsOfEvents === 1);
   await publish("unsynced", { sync: false });
   for (const [at, name] of ["new", "failed"].entries()) {

@@ -274,8 +274,8 @@ Deno.test("a line sets only the options of its fields", () => {
       [{ cron: "0 3 * * *", tz: "Europe/Berlin" }, { cron: "0 3 * * *", timeZone: "Europe/Berlin" }],
       [{ original_time: "2019-01-01T00:00Z" }, { time: "2019-01-01T00:00:00.000000000Z" }],
       [{ ttl_ms: 0 }, { ttlMs: 0 }],
-      [{ copy: true, via }, { copy: true, via }],
-      [{ copy: "false", retain: "false", producer: "an application", constructor: 1 }, {}],
+      [{ via }, { via }],
+      [{ retain: "false", producer: "an application", constructor: 1 }, {}],
     ] as Fields[][]
   ) assert.deepEqual(parseFields(fields), { payload: "1", ...options });
 });
