@@ -54,7 +54,7 @@ import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
 import { type Schedule, ScheduleIndex } from "./schedule_index.ts";
 import { updateConfig } from "./stream/config.ts";
-import { FETCHABLE_SHARE } from "./stream/remote.ts";
+import { FETCHABLE_SHARE, type Query } from "./stream/remote.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic, topicToSubject } from "./subject.ts";
@@ -430,9 +430,9 @@ function encodeKeyHeader(key: string): string {
 async function listFiredKeys(stream: Stream, subject: string, due: string): Promise<Set<string | undefined>> {
   const keys = new Set<string | undefined>();
   const endMs = parseEpochMs(due) + FIRING_MS;
-  for (let start: object = { start_time: due };;) {
+  for (let start: Query = { start_time: due };;) {
     // The library lacks the type of a request that begins at a time.
-    const query = { ...start, next_by_subj: subject } as unknown as MsgRequest;
+    const query = { ...start, next_by_subj: subject } as MsgRequest;
     const message = await stream.withReadSlot(() => stream.fetchMessage(query));
     if (message === null || Date.parse(message.timestamp) > endMs) return keys;
     const lines = parseStoredHeaders(message);

@@ -10,7 +10,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import {
   findOrigin,
   hasImpliedId,
-  isSameOrigin,
+  isSameEvent,
   type Origin,
   removeOrigin,
   UNKNOWN_BUS,
@@ -48,11 +48,12 @@ export function isCopy<Event extends { readonly origin?: Origin }>(event: Event)
  * @param sql the ledger, if the store has one
  */
 export function findOriginal(
-  { topic, origin }: Copy,
+  copy: Copy,
   idsAtTime: readonly string[],
   events: StoredEvents,
   sql: Sqlite | undefined,
 ): Published | undefined {
+  const { topic, origin } = copy;
   const select = "SELECT id FROM origins WHERE time = ? AND topic = ? AND original = ?";
   const recordedIds = sql?.allArrays<[string]>(select, origin.time, topic, origin.id).flat() ?? [];
   // The copy may come from an export of this bus.
@@ -63,7 +64,7 @@ export function findOriginal(
     const bus = origin.bus === UNKNOWN_BUS ? UNKNOWN_BUS : event.via?.[0] ?? events.readIdentity();
     // The copies of format 9 have ids of their own, and nothing but their time shows their origin.
     const stored = findOrigin(hasImpliedId(origin) ? { ...event, id: undefined } : event, bus);
-    if (isSameOrigin(stored, origin)) return { id, time: event.time, duplicate: true };
+    if (isSameEvent({ origin: stored, via: event.via }, copy)) return { id, time: event.time, duplicate: true };
   }
 }
 
@@ -72,7 +73,7 @@ export function findOriginal(
  * headers as they were, and a directory needs no file for each.
  */
 export function implyOrigin({ topic, origin, ...copy }: Copy): Pick<EventParts, "headers" | "via"> | undefined {
-  const parts = { headers: removeOrigin(copy.headers), via: copy.via ?? [origin.bus] };
+  const parts = { headers: removeOrigin(copy.headers), via: copy.via ?? [UNKNOWN_BUS] };
   const implied = findOrigin({ time: origin.time, topic, ...parts }, origin.bus);
   return implied.id === origin.id && implied.bus === origin.bus ? parts : undefined;
 }

@@ -471,9 +471,12 @@ function listCodes(rules: Record<string, (boolean | undefined)[]>): string[] {
   return Object.keys(rules).filter((code) => rules[code].includes(true));
 }
 
-/** Whether two events are copies with the same topic, time and id, and not from two different buses. */
+/** Whether two events are copies with the same topic, time and id, from one bus or from a line and a link. */
 function hasSameOrigin(...drafts: [Draft, Draft]): boolean {
-  const [a, b] = drafts.map(({ topic, headers }) => headers?.["copy-of"]?.split(" ").concat(topic));
-  return a !== undefined && b !== undefined &&
-    a.every((part, at) => part === b[at] || part === "-" || b[at] === "-");
+  const [a, b] = drafts.map(({ topic, headers, via }) => {
+    const [time, bus, id] = headers?.["copy-of"]?.split(" ") ?? [];
+    return { name: id && `${topic} ${time} ${id}`, bus, isLinked: via?.[0] === bus };
+  });
+  return a.name !== undefined && a.name === b.name &&
+    (a.bus === b.bus || (a.bus === "-" && b.isLinked) || (b.bus === "-" && a.isLinked));
 }

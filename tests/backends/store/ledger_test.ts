@@ -126,6 +126,40 @@ test("removes the keys with a NUL at the erasure of their topic", async ({ bus, 
   assert.equal(ledger.countKeys(), 1);
 });
 
+test("remembers the key of a delayed event from its publication on, for its own time", async ({ bus }) => {
+  const due = inMs(HOUR_MS);
+  const publishBoth = () =>
+    Promise.all([{ key: "short" }, LASTING].map((key) => bus.publish("a", "", { due, ...key })));
+  const repeatBoth = (aheadMs) => withClock(aheadMs, async () => (await publishBoth()).map((it) => it.duplicate));
+  await publishBoth();
+  assert.equal(await withClock(DAY_MS, () => publishDue(bus)), 2);
+  assert.deepEqual(await repeatBoth(DAY_MS + MINUTE_MS), [true, true]);
+  assert.deepEqual(await repeatBoth(30 * DAY_MS), [undefined, true]);
+  assert.deepEqual(await repeatBoth(32 * DAY_MS), [undefined, undefined]);
+});
+
+test("publishes a delayed event once when its repeat comes before the scheduler", async ({ bus }) => {
+  await using events = bus.subscribe("a");
+  await events.ready;
+  const options = { due: inMs(HOUR_MS), key: "k" };
+  await bus.publish("a", "first", options);
+  await withClock(HOUR_MS + 1000, async () => {
+    for (const payload of ["second", "third"]) await bus.publish("a", payload, options);
+    assert.deepEqual(await listSchedules(bus), []);
+    await bus.publish("a", "last");
+  });
+  assert.equal((await takeTexts(events, 2))[1], "last");
+}, ALL);
+
+test("counts the lasting key of a delayed event towards its quota", async ({ bus }) => {
+  const options = { due: inMs(HOUR_MS), keyForMs: DAY_MS, keyQuota: { user: "ann", limit: 1 } };
+  for (const key of ["a", "b"]) await bus.publish("a", "", { ...options, key });
+  await withClock(2 * HOUR_MS, async () => {
+    assert.equal(await publishDue(bus), 2);
+    await assert.rejects(bus.publish("a", "", { ...options, due: inMs(HOUR_MS), key: "c" }), { code: "overloaded" });
+  });
+});
+
 test("keeps a lasting key while the clock is set back", async ({ bus, prune }) => {
   await bus.publish("a", "", LASTING);
   await withClock(-HOUR_MS, async () => {
@@ -265,11 +299,11 @@ test("lets a delayed event replace a recurring one whose call has just begun", a
   assert.deepEqual(await listSchedules(bus), [last]);
 }, ALL);
 
-test("publishes at once an overdue event that replaces a schedule, each time", async ({ bus }) => {
+test("publishes at once an overdue event that replaces a schedule, for each due time", async ({ bus }) => {
   await using events = bus.subscribe("a");
   await events.ready;
   await bus.publish("a", "waits", { ...YEARLY, key: "k" });
-  for (const text of "12") await bus.publish("a", text, { due: inMs(-1000), key: "k" });
+  for (const text of "12") await bus.publish("a", text, { due: inMs(-1000 * Number(text)), key: "k" });
   assert.deepEqual([await takeTexts(events, 2), await listSchedules(bus)], [["1", "2"], []]);
 }, ALL);
 
@@ -397,7 +431,7 @@ test("gives an event that is published late only the time that it has left", asy
     await publishDue(bus);
     for (const key of [undefined, "k"]) {
       await bus.publish("a", "expired", { due, ttlMs: 10 * MINUTE_MS, key });
-      await bus.publish("a", "overdue", { due, ttlMs: 60 * MINUTE_MS, key });
+      await bus.publish("a", "overdue", { due, ttlMs: 60 * MINUTE_MS, key: key && "other" });
     }
     const received = await take(events, 3);
     assert.deepEqual(received.map((event) => event.text()), ["late", "overdue", "overdue"]);

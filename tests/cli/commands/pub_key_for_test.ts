@@ -85,6 +85,15 @@ Deno.test("pub --json --key-for refuses a line without a key, which each run wou
   assert.match(stderr, /line 1.*key/);
 });
 
+Deno.test("pub applies --key-for to an event with --at", async () => {
+  await using served = await ServedDirectory.start();
+  await succeed(["pub", ...LASTING, "--at", "2020-01-01", served.path, "overdue"]);
+  const { now } = Date;
+  using _clock = replaceMethod(Date, "now", () => now() + 29 * DAY_MS);
+  const repeat = await served.bus.publish("overdue", "", { key: "k", due: "2020-01-01" });
+  assert.equal(repeat.duplicate, true);
+});
+
 Deno.test("pub refuses --key-for without a key, with --cron, and beyond its maximum", async () => {
   using directory = temporaryDirectory();
   for (

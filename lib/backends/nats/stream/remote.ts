@@ -34,12 +34,21 @@ interface RemoteStream {
   readonly isReplicated: boolean;
   readonly consumerSlots: ConsumerSlots;
   fetchInfo(): Promise<StreamInfo>;
-  createConsumerConfig(start: { readonly after: number }, subjects: readonly string[]): Partial<ConsumerConfig>;
+  createConsumerConfig(
+    start: { readonly after: number } | { readonly since: string },
+    subjects: readonly string[],
+  ): Partial<ConsumerConfig>;
   removeConsumer(name: string): void;
 }
 
 /** A message by its sequence, the first of a subject from a sequence on, or the last of a subject. */
-type Query = { readonly seq?: number; readonly next_by_subj?: string; readonly last_by_subj?: string };
+/** Selects one message of a stream. */
+export interface Query {
+  readonly seq?: number;
+  readonly start_time?: string;
+  readonly next_by_subj?: string;
+  readonly last_by_subj?: string;
+}
 
 /** Whether a stream may lie beyond a link. No server reports that, so any other domain or cluster counts. */
 export function isRemoteStream(server: ServerInfo | undefined, { cluster, ...stream }: StreamInfo): boolean {
@@ -56,13 +65,16 @@ export function isRemoteStream(server: ServerInfo | undefined, { cluster, ...str
  * @throws {Error} If a request fails. A {@linkcode NoLeaderError} means that another attempt may succeed.
  */
 export async function pullMessage(stream: RemoteStream, query: Query): Promise<StoredMsg | null> {
-  const { seq = 0, next_by_subj: next, last_by_subj: last } = query;
+  const { seq = 0, start_time: since, next_by_subj: next, last_by_subj: last } = query;
   const { connection, manager } = stream;
   const subject = last ?? next ?? ">";
   const name = `ollie-${crypto.randomUUID()}`;
   const config = {
     name,
-    ...stream.createConsumerConfig({ after: Math.max(0, seq - 1) }, subject === ">" ? [] : [subject]),
+    ...stream.createConsumerConfig(
+      since ? { since } : { after: Math.max(0, seq - 1) },
+      subject === ">" ? [] : [subject],
+    ),
     ...last !== undefined && { deliver_policy: DeliverPolicy.Last, opt_start_seq: undefined },
   };
   const followers = stream.isReplicated ? (await stream.fetchInfo()).cluster?.replicas : undefined;

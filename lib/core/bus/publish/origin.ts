@@ -64,9 +64,18 @@ export function hasImpliedId({ id }: Origin): boolean {
   return id === IMPLIED_IDS.withoutHeaders || id === IMPLIED_IDS.withHeaders;
 }
 
-/** Whether two events of one topic are the same. */
-export function isSameOrigin(a: Origin, b: Origin): boolean {
-  return a.time === b.time && a.id === b.id && (a.bus === b.bus || a.bus === UNKNOWN_BUS || b.bus === UNKNOWN_BUS);
+/** An event with its origin. */
+type Located = Pick<EventParts, "via"> & { readonly origin: Origin };
+
+/**
+ * Whether two events of one topic are the same. An unknown bus matches a known one only if links have brought the event
+ * from there. Otherwise, both may come from one export, in which they were two events.
+ */
+export function isSameEvent(a: Located, b: Located): boolean {
+  const standsFor = (line: Located, { origin, via }: Located) =>
+    line.origin.bus === UNKNOWN_BUS && origin.bus === via?.[0];
+  return a.origin.time === b.origin.time && a.origin.id === b.origin.id &&
+    (a.origin.bus === b.origin.bus || standsFor(a, b) || standsFor(b, a));
 }
 
 /** Returns the origin in the headers of an event, if they have one. */

@@ -4,6 +4,7 @@ import { useSlowCases } from "../../../support/slow_cases.ts";
 useSlowCases();
 await import("../../../backends/directory/durability_test.ts");
 await import("../../../backends/sqlite/durability_test.ts");
+await import("../../../backends/store/copies_test.ts");
 await import("../../../backends/store/first_read_test.ts");
 await import("../../../backends/store/latest_pages_test.ts");
 await import("../../../backends/store/many_topics_test.ts");
