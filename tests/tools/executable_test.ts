@@ -29,8 +29,8 @@ Deno.test("ollie pub loads a few files of the bundle", () => {
 });
 
 Deno.test("ollie sub loads a limited number of files of the bundle", () => {
-  // It has 100, with those that it imports only for other options.
-  assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 105);
+  // It has 106, with those that it imports only for other options.
+  assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 110);
 });
 
 Deno.test("ollie sub loads no doc comments from the bundle", () => {

@@ -81,10 +81,10 @@ test("an event from a clock that was ahead is not the latest for ever", async (b
   for (const from of ["latest", { last: 1 }] as const) assert.deepEqual(await readTexts(bus, { from }), ["right"]);
 });
 
-test("an event whose time is taken gets the next nanosecond that its topic has free", async (bus) => {
+test("an event whose time is taken keeps that time", async (bus) => {
   const publish = async (topic: string, fraction = "000000000") =>
     (await bus.publish(topic, "", { time: `2020-01-01T00:00:00.${fraction}Z` })).time.slice(20, -1);
   const fractions = [await publish("other"), await publish("door", "000500000")];
   fractions.push(...await Promise.all(Array.from({ length: 7 }, () => publish("door"))), await publish("door"));
-  assert.deepEqual(fractions.map(Number), [0, 500_000, 0, 1, 2, 3, 4, 5, 6, 7]);
+  assert.deepEqual(fractions.map(Number), [0, 500_000, ...Array(8).fill(0)]);
 });

@@ -9,6 +9,7 @@ import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
 import { awaitUnused } from "../../../lib/backends/store/move/exclusion.ts";
 import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
+import { toCopy } from "../../support/copies.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
@@ -148,7 +149,7 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     const [from, to] = toAddresses(directory);
     const producer = (id: string, sequence: number) => ({ producer: { id, sequence, oldest: 0 } });
     const due = "2999-01-01T00:00:00.000000000Z";
-    const copy = { time: "2020-01-01T00:00:00.000000000Z", via: ["0".repeat(32)] };
+    const copy = toCopy({ time: "2020-01-01T00:00:00.000000000Z", via: ["0".repeat(32)] });
     const publish = async (bus: RawBus) => [
       (await bus.publish("a", "keyed", { key: "k" })).id,
       // A SQLite bus saves its producers with a schedule, and then has the next event only in its log.

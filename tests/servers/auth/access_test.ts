@@ -1,5 +1,6 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
+import { escapeFilter } from "../../../lib/core/filter/foreign_wildcard.ts";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Access, type ServeHubOptions, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -115,7 +116,9 @@ Deno.test("the hub refuses requests that a token does not allow, and accepts the
         assert.deepEqual([type, payload.topic], ["__error", topic], `${token} ${topic}`);
         assert(payload.reason.includes(`may not subscribe to ${JSON.stringify(topic)}`), payload.reason);
       }
-      const [status, body] = await ask(`${hub.url}/sub/${topic}`, { headers: bearer(token) });
+      const [status, body] = await ask(`${hub.url}/sub/${encodeURIComponent(escapeFilter(topic))}`, {
+        headers: bearer(token),
+      });
       assert.deepEqual([status, body.includes(`may not subscribe to ${JSON.stringify(topic)}`)], [403, true]);
     }
     await peer.subscribe(...sub);

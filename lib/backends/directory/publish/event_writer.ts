@@ -33,7 +33,13 @@ import {
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { loadNodeFs, type OpenFile } from "../../../platform/runtime/system.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { isEventName, parseNameTime, type Spelling } from "../../store/event_name.ts";
+import {
+  isEventName,
+  mayBeCopiedByLink,
+  mayHaveHeaders,
+  parseNameTime,
+  type Spelling,
+} from "../../store/event_name.ts";
 import type { NewEvent } from "../../store/ledger.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
 
@@ -278,12 +284,11 @@ export class EventWriter {
     const awaitingSync = renamed.filter(({ event }) => event.sync !== false);
     if (awaitingSync.length === 0) return await previousBatches;
     // The writer of a stored event may have been killed before its syncs, or may have opted out of them.
-    const extraSyncPaths = awaitingSync.flatMap(({ isNew, published: { id }, event }) =>
-      isNew || !isEventName(id) ? [] : [
-        `events/${id}`,
-        ...listSidecars(event).flatMap(([subdirectory]) => [subdirectory, `${subdirectory}/${id}`]),
-      ]
-    );
+    const extraSyncPaths = awaitingSync.flatMap(({ isNew, published: { id } }) => {
+      if (isNew || !isEventName(id)) return [];
+      const sidecars = [...mayBeCopiedByLink(id) ? ["via"] : [], ...mayHaveHeaders(id) ? ["headers"] : []];
+      return [`events/${id}`, ...sidecars.flatMap((subdirectory) => [subdirectory, `${subdirectory}/${id}`])];
+    });
     // Another program may have created the bus a moment ago.
     if (!this.#isBusSynced) extraSyncPaths.push(".", "..");
     try {

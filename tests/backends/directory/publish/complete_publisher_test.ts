@@ -193,6 +193,8 @@ Deno.test(
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
     await bus.publish("n", "1", toCopy({ time }));
+    // A reader opens the files of a shared directory in this way.
+    Deno.chmodSync(`${directory.path}/via`, 0o777);
     using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
     await assert.rejects(bus.publish("n", "1", toCopy({ time })), /too many open files/);
     assert.deepEqual(listNames(directory.path), [copyId]);

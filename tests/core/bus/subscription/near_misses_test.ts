@@ -64,6 +64,7 @@ Deno.test("a request over 9P with a near miss gets the right name", async () => 
   }
   await assert.rejects(write("topic=color"), /topic= is unknown; write the filter alone/);
   await write("size=5");
+  await file.read({ count: 0 });
   await bus.publish("size=5", "red");
   assert.match(new TextDecoder().decode(await file.read()), /red/);
 });

@@ -70,7 +70,7 @@ Deno.test("a hub responds with 400 to a request that it cannot delay or repeat",
     ["cron=@daily&tz=Mars", {}, /is not a time zone/],
     ["tz=UTC", {}, /no cron expression/],
     ["cron=@daily&due=10m", {}, /leave out "due"/],
-    ["cron=@daily", { "x-github-delivery": "1" }, /cannot publish a webhook on a schedule/],
+    ["ollie-cron=@daily", { "x-github-delivery": "1" }, /cannot publish a webhook on a schedule/],
   ] as const;
   for (const [query, headers, reason] of refused) {
     const response = await fetch(`${hub.url}/pub/n?${query}`, { method: "POST", body: "", headers });

@@ -135,7 +135,7 @@ Deno.test("a hub refuses a batch beyond its limits before it publishes any event
   assert.deepEqual(await readStored(served.bus), []);
 });
 
-Deno.test("the lines of a stream can be posted back as they are, in each encoding", async () => {
+Deno.test("the lines of a stream are copies of its events, and new events without their ids, in each encoding", async () => {
   await using served = await ServedDirectory.start();
   for (const payload of ["1.10", '"red"', '{"n":\n12345678901234567890}', "", Uint8Array.of(255)]) {
     await served.bus.publish("a", payload);
@@ -146,7 +146,8 @@ Deno.test("the lines of a stream can be posted back as they are, in each encodin
   const originals = await readContents();
   for (const encoding of PAYLOAD_ENCODINGS) {
     const stream = await fetch(`${served.url}/sub/*?replay=all&limit=10&format=ndjson&payload=${encoding}`);
-    await postLines(served, [await stream.text()]);
+    const lines = await stream.text();
+    await postLines(served, [lines, lines.replace(/^\{"id":"[^"]*","time":"[^"]*",/gm, "{")]);
   }
   assert.deepEqual(await readContents(), [...originals, ...originals, ...originals, ...originals]);
 });
