@@ -184,22 +184,17 @@ Deno.test("a copy fails when it has no descriptor to check the lock of another p
   assert(exists(`${directory.path}/tmp/${copyId}`));
 });
 
-Deno.test(
-  needsLinux(
-    "its way to open files",
-    "a copy fails when it has no descriptor to read the origin of the stored one",
-  ),
-  async () => {
-    using directory = temporaryDirectory();
-    await using bus = new DirectoryBus(directory.path);
-    await bus.publish("n", "1", toCopy({ time }));
-    // A reader opens the files of a shared directory in this way.
-    Deno.chmodSync(`${directory.path}/via`, 0o777);
-    using _ = replaceMethod(fs, "openSync", failWithoutDescriptors);
-    await assert.rejects(bus.publish("n", "1", toCopy({ time })), /too many open files/);
-    assert.deepEqual(listNames(directory.path), [copyId]);
-  },
-);
+Deno.test("a copy fails when it has no descriptor to read the origin of the stored one", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "1", toCopy({ time }));
+  const { openSync } = Deno;
+  using _ = replaceMethod(Deno, "openSync", (path, options) => {
+    return String(path).includes("/via/") ? failWithoutDescriptors() : openSync(path, options);
+  });
+  await assert.rejects(bus.publish("n", "1", toCopy({ time })), /too many open files/);
+  assert.deepEqual(listNames(directory.path), [copyId]);
+});
 
 Deno.test("a copy with a new key is published although an equal event is stored", async () => {
   using directory = temporaryDirectory();
