@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { RawBus, RawPublishOptions } from "../core/bus/bus.ts";
 import type { Capabilities } from "../core/bus/capabilities.ts";
+import { removeOrigin } from "../core/bus/publish/origin.ts";
 import { reply } from "../core/bus/request.ts";
 import { trySubscribe } from "../core/bus/subscription/probe.ts";
 import { MAX_PAYLOAD_BYTES } from "../core/event/limits.ts";
@@ -247,7 +248,9 @@ function testCapabilities(backend: Backend): void {
       if (options.key !== undefined) assert.deepEqual(await publish(), { ...published, duplicate: true });
       if (options.producer !== undefined) assert.deepEqual(await publish(), published);
       const [event] = await take(events, 1);
-      assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
+      // A server may give a backdated event an origin.
+      const headers = options.time === undefined ? event.headers : removeOrigin(event.headers);
+      assert.deepEqual([event.text(), headers, event.via], [payload, options.headers, options.via]);
       if (options.time !== undefined) assert.equal(event.originalTime ?? event.time, options.time);
     }
     // A refused, repeated or scheduled event would come before this one.

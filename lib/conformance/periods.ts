@@ -262,7 +262,7 @@ const CASES: Readonly<Record<string, Case>> = {
     const { headers } = toCopy("1");
     for (const options of [toCopy("1"), { headers }, { headers }]) await bus.publish(topic, "1", options);
     await using events = bus.subscribe(topic, { from: "start", until: "now" });
-    assert.deepEqual((await take(events, Infinity)).map(({ headers }) => headers), [headers, undefined, undefined]);
+    assert.deepEqual((await take(events, Infinity)).map(({ headers }) => headers !== undefined), [true, false, false]);
   },
   "equal events with a time that are not copies": async (bus, topic) => {
     const publish = (headers?: Record<string, string>) => bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });

@@ -182,7 +182,7 @@ export class MemoryBus extends AbstractBus {
   /** Publishes an event once. The ledger gets only schedules, so it needs no keys and no times of ids. */
   #record(event: NewEvent): Published {
     const { topic, origin, schedule, advance, replaces } = event;
-    const key = origin === undefined ? event.key : event.headers?.[ORIGIN_HEADER];
+    const key = event.key ?? (origin && event.headers?.[ORIGIN_HEADER]);
     const deliver = () => {
       if (replaces !== undefined && this.#ledger !== undefined) cancelSchedule(this.#ledger, replaces);
       return this.#deliver(event);

@@ -165,13 +165,20 @@ export class NatsDelayedEvents implements DelayedEvents {
     // The change awaits it only after the earlier ones.
     publishing?.catch(() => {});
     return this.#change(`publish ${JSON.stringify(event.topic)}`, event, async () => {
-      if (isRecent && await this.#hasFired(id, event, due)) return { id, time: due, duplicate: true };
+      const repeat = isRecent ? await this.#findRepeat(event, due) : undefined;
+      if (repeat !== undefined) return repeat;
       const published = await (publishing ?? publishNew());
       await cancelEarlier().catch((error) => {
         throw toUnacknowledgedError(error);
       });
       return published;
     });
+  }
+
+  /** Returns the result of an event whose schedule the server has published, or is about to. */
+  async #findRepeat(event: NewEvent, due: string): Promise<Published | undefined> {
+    const id = deriveScheduleId(event.topic, event.payload, event.options);
+    return await this.#hasFired(id, event, due) ? { id, time: due, duplicate: true } : undefined;
   }
 
   /** Whether the server has published a schedule with this due time, or is about to. This follows the event's way. */
@@ -208,6 +215,10 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   async #addDelayed(event: NewEvent, due: string): Promise<Published> {
+    // The server may publish the first schedule before this repeat arrives.
+    const isClose = event.options.key !== undefined && parseEpochMs(due) - Date.now() < CANCEL_MARGIN_MS;
+    const repeat = isClose ? await this.#findRepeat(event, due) : undefined;
+    if (repeat !== undefined) return repeat;
     const schedule = `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`;
     const id = await this.#store(event, [[SCHEDULE_HEADER, schedule], [DUE_HEADER, due]]);
     return { id, time: parseDueTime(id) ?? due };

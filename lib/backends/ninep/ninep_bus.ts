@@ -23,6 +23,7 @@ import {
 } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { correctCharset } from "../../core/event/charset.ts";
+import { ORIGIN_HEADER } from "../../core/event/headers.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
@@ -137,7 +138,9 @@ export class NinepBus extends AbstractBus {
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
     const key = encodeKey(options);
-    const line = JSON.stringify({ topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
+    // Only a line with an id is a copy.
+    const id = headers?.[ORIGIN_HEADER];
+    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (

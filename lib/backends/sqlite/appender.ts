@@ -12,7 +12,15 @@ import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
-import { type Copy, findOriginal, implyOrigin, isCopy, recordOrigin, type StoredEvents } from "../store/copies.ts";
+import {
+  adoptRow,
+  type Copy,
+  findOriginal,
+  implyOrigin,
+  isCopy,
+  recordOrigin,
+  type StoredEvents,
+} from "../store/copies.ts";
 import { DATABASE_ID_FORMAT, formatCopyId, formatId, isCopyId } from "../store/database_id.ts";
 import { formatMetadata, measureStoredEvent, type NewRow, readHeaderColumns } from "../store/event_table.ts";
 import { Ledger, type NewEvent } from "../store/ledger.ts";
@@ -107,7 +115,12 @@ export class Appender {
     const seqBefore = this.#seq;
     const published = this.#ledger.publish(
       event,
-      () => isCopy(event) ? this.#appendCopy(event) : time ? this.#appendBackdated(event, time) : this.#append(event),
+      () =>
+        isCopy(event)
+          ? this.#appendCopy(adoptRow(event, this.#stored))
+          : time
+          ? this.#appendBackdated(event, time)
+          : this.#append(event),
     );
     if (producer !== undefined && this.#seq > seqBefore) this.#logProgress(producer);
     else if (producer !== undefined) this.#hasUnloggedProgress = true;

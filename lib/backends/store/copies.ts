@@ -11,7 +11,9 @@ import {
   findOrigin,
   hasImpliedId,
   isSameEvent,
+  markCopy,
   type Origin,
+  readOrigin,
   removeOrigin,
   UNKNOWN_BUS,
 } from "../../core/bus/publish/origin.ts";
@@ -26,6 +28,12 @@ export const ORIGIN_SCHEMA: readonly string[] = [
   "CREATE INDEX origins_by_id ON origins (id)",
 ];
 
+/** The ids of NATS and Redis, as JSON. Their events have times that a clock has given. */
+const STREAM_ID_PATTERN = /^"(?:\d+-[0-9a-z]{11,13}|\d{13}-\d+)"$/;
+
+/** The other ids that a bus gives, and that do not follow from the time: in a SQLite bus, and of a script's file. */
+const STORE_ID_PATTERN = /^"(?:\d{23}Z-|\d{4}-\d\d-\d\dT[^_]+_)/;
+
 /** An event that is to be stored unless the store has its origin. */
 export type Copy = Pick<EventParts, "topic" | "headers" | "via"> & { readonly origin: Origin };
 
@@ -33,12 +41,26 @@ export type Copy = Pick<EventParts, "topic" | "headers" | "via"> & { readonly or
 export interface StoredEvents {
   /** Returns `undefined` if no readable event has the id, which may be any text. */
   read(id: string): Omit<EventParts, "payload"> | undefined;
+  /** Returns the identity of the bus, which a directory gets at its first use. */
   readIdentity(): string;
 }
 
 /** Whether an event has an origin. */
 export function isCopy<Event extends { readonly origin?: Origin }>(event: Event): event is Event & { origin: Origin } {
   return event.origin !== undefined;
+}
+
+/**
+ * Makes this bus the first one of an imported row, unless the row comes from an export. The rows of two buses may have
+ * the same ids, and must stay apart in their exports and links.
+ */
+export function adoptRow<Event extends Copy>(copy: Event, events: StoredEvents): Event {
+  const { bus, id } = copy.origin;
+  if (bus !== UNKNOWN_BUS || hasImpliedId(copy.origin) || STREAM_ID_PATTERN.test(id) || STORE_ID_PATTERN.test(id)) {
+    return copy;
+  }
+  const origin = { ...copy.origin, bus: events.readIdentity() };
+  return { ...copy, origin, ...markCopy(origin, copy.headers) };
 }
 
 /**
@@ -61,11 +83,22 @@ export function findOriginal(
   for (const id of [...recordedIds, ...idsAtTime, ...typeof ownId === "string" ? [ownId] : []]) {
     const event = events.read(id);
     if (event?.topic !== topic) continue;
-    const bus = origin.bus === UNKNOWN_BUS ? UNKNOWN_BUS : event.via?.[0] ?? events.readIdentity();
-    // The copies of format 9 have ids of their own, and nothing but their time shows their origin.
-    const stored = findOrigin(hasImpliedId(origin) ? { ...event, id: undefined } : event, bus);
-    if (isSameEvent({ origin: stored, via: event.via }, copy)) return { id, time: event.time, duplicate: true };
+    if (hasOrigin(event, copy, events)) return { id, time: event.time, duplicate: true };
   }
+}
+
+function hasOrigin(event: Omit<EventParts, "payload">, copy: Copy, events: StoredEvents): boolean {
+  const { origin } = copy;
+  const { via, headers, time } = event;
+  const isExported = origin.bus === UNKNOWN_BUS;
+  // In format 9, nothing but its time shows the origin of a copy. It has an id of its own, and may have further headers.
+  const isDatedByClock = hasImpliedId(origin) || STREAM_ID_PATTERN.test(origin.id);
+  if (isExported && isDatedByClock && (via ?? readOrigin(headers)) === undefined) return time === origin.time;
+  const bus = isExported ? UNKNOWN_BUS : via?.[0] ?? events.readIdentity();
+  return isSameEvent(
+    { origin: findOrigin(hasImpliedId(origin) ? { ...event, id: undefined } : event, bus), via },
+    copy,
+  );
 }
 
 /**
@@ -81,6 +114,11 @@ export function implyOrigin({ topic, origin, ...copy }: Copy): Pick<EventParts, 
 /** Records the id of a copy that is not the first event with its time and topic. */
 export function recordOrigin(sql: Sqlite, { topic, origin }: Copy, id: string): void {
   sql.run("INSERT OR IGNORE INTO origins VALUES (?, ?, ?, ?)", origin.time, topic, origin.id, id);
+}
+
+/** Returns the id of one of the recorded copies with the time and the topic of another. */
+export function findRecordedId(sql: Sqlite, { topic, origin }: Copy): string | undefined {
+  return sql.get<{ id: string }>("SELECT id FROM origins WHERE time = ? AND topic = ?", origin.time, topic)?.id;
 }
 
 /** Deletes the rows of removed events. */

@@ -57,7 +57,7 @@ export function formatName(timeNs: bigint, topic: string, spelling: Spelling = "
   return `${formatTime(timeNs).replace(".", ",").replace("Z", ZONE_SPELLINGS[spelling])}_${encodeTopic(topic)}`;
 }
 
-/** Whether a link may have copied an event, by its name. If so, `via/` may have a file that lists its buses. */
+/** Whether an event may be a copy with `via`, by its name. If so, `via/` may have a file that lists its buses. */
 export function mayBeCopiedByLink(name: string): boolean {
   return name.startsWith("Z_", ZONE_INDEX);
 }

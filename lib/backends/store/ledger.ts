@@ -84,7 +84,7 @@ export interface Advance {
 export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array;
-  /** The origin, if the event is a copy. It then has no key. */
+  /** The origin, if the event is a copy. The store decides about it after the ledger. */
   readonly origin?: Origin;
   /** The schedule, if the event is a delayed or a recurring one. */
   readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string; readonly key: string | undefined };
@@ -105,8 +105,8 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
   const { headers, via, time, sync, keyForMs, keyQuota, due } = options;
-  const origin = options.key === headers?.[ORIGIN_HEADER] ? readOrigin(headers) : undefined;
-  const key = origin === undefined ? options.key && shortenId(options.key) : undefined;
+  const origin = readOrigin(headers);
+  const key = options.key === headers?.[ORIGIN_HEADER] ? undefined : options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
   const event = { topic, payload, headers, via, time, origin, sync, producer, key, keyForMs, keyQuota };
   if (recurrence !== undefined) {

@@ -171,6 +171,8 @@ const FOREIGN_OPTIONS: readonly (readonly [foreign: readonly string[], own: read
     [["--queue"], ["group"], "to share events among processes, use ollie work -g GROUP"],
     [["-m", "--message"], ["data"]],
     [["-C"], ["count"]],
+    [["--from", "--start"], ["since"]],
+    [["--replay", "--tail"], ["last"]],
     [["-F", "--raw"], ["format"]],
     [["-H"], ["header"]],
     [["--retain"], ["retention"]],

@@ -128,7 +128,7 @@ export class BusModel {
     if (draft.cron !== undefined || isDelayed(draft)) return undefined;
     if (draft.key !== undefined) return `${formatKey(draft)} ${draft.due}`;
     const { backdating, deduplication } = this.capabilities;
-    const origin = draft.headers?.["copy-of"];
+    const origin = draft.time && draft.headers?.["copy-of"];
     return origin !== undefined && deduplication && !backdating ? `${draft.topic} ${origin}` : undefined;
   }
 
@@ -136,8 +136,8 @@ export class BusModel {
   #findOriginal(draft: Draft, answeredId: string): ModelEvent | undefined {
     if (!this.capabilities.backdating) return undefined;
     const same = this.stored.filter((event) => hasSameOrigin(event.draft, draft));
-    // A line without a bus may match several. The bus may also recognize a copy that its key has let in.
-    return same.find(({ id }) => id === answeredId) ?? same.find(({ draft }) => draft.key === undefined);
+    // A line without a bus may match several.
+    return same.find(({ id }) => id === answeredId) ?? same[0];
   }
 
   #schedule(draft: Draft, answer: Published): void {
@@ -473,9 +473,9 @@ function listCodes(rules: Record<string, (boolean | undefined)[]>): string[] {
 
 /** Whether two events are copies with the same topic, time and id, from one bus or from a line and a link. */
 function hasSameOrigin(...drafts: [Draft, Draft]): boolean {
-  const [a, b] = drafts.map(({ topic, headers, via }) => {
-    const [time, bus, id] = headers?.["copy-of"]?.split(" ") ?? [];
-    return { name: id && `${topic} ${time} ${id}`, bus, isLinked: via?.[0] === bus };
+  const [a, b] = drafts.map(({ topic, time, headers, via }) => {
+    const [, bus, id] = headers?.["copy-of"]?.split(" ") ?? [];
+    return { name: time && id && `${topic} ${time} ${id}`, bus, isLinked: via?.[0] === bus };
   });
   return a.name !== undefined && a.name === b.name &&
     (a.bus === b.bus || (a.bus === "-" && b.isLinked) || (b.bus === "-" && a.isLinked));

@@ -371,8 +371,9 @@ class Driver implements AsyncDisposable {
   #compareEvents(received: readonly RawEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
     const actual = received.map((event) => {
       const { id, time, originalTime, topic, via } = event;
-      const { "ttl-ms": ttl, ...others } = event.headers ?? {};
-      const headers = ttl === undefined ? event.headers : omitEmpty(others);
+      // A bus may add, complete or omit the origin.
+      const { "ttl-ms": ttl, "copy-of": origin, ...others } = event.headers ?? {};
+      const headers = (ttl ?? origin) === undefined ? event.headers : omitEmpty(others);
       // A bus subtracts the time since the event was due, and a hub the time for which its client has queued it.
       const { due = time } = expected.find((it) => it.id === id)?.draft ?? {};
       const ttlHours = ttl && toHours(Number(ttl) + Date.parse(time) - Date.parse(due));
@@ -380,7 +381,7 @@ class Driver implements AsyncDisposable {
     });
     const wanted = expected.map(({ id, time, draft }) => {
       const { topic, payload, via } = draft;
-      const headers = listHeaders(draft);
+      const { "copy-of": _origin, ...headers } = listHeaders(draft) ?? {};
       const originalTime = this.#model.capabilities.backdating ? undefined : draft.time;
       const ttlHours = draft.ttlMs && toHours(draft.ttlMs);
       return { id, time, originalTime, topic, payload, headers: omitEmpty(headers), via: omitEmpty(via), ttlHours };

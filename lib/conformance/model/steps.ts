@@ -63,7 +63,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     headers: pickRarely<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
     priority: pickRarely(3, -2, -1, 0, 1, 2, 100, 0.5),
     time: pickRarely(2, ...PAST_TIMES),
-    origin: pickRarely(2, "- 1", "- 2", `${"0".repeat(32)} 1`, `${"1".repeat(32)} 1`),
+    origin: pickRarely(2, "- 2", ...["-", "0".repeat(32), "1".repeat(32)].map((bus) => `${bus} "1-streamofnats"`)),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     key: pickRarely(3, "i", "i", "é /", ""),
     keyForMs: pickRarely(rarity, 30 * 86_400_000),
@@ -75,7 +75,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     cron: pickRarely(rarity, "0 3 29 2 *"),
     timeZone: pickRarely(2 * rarity, "Antarctica/Troll"),
   }).map(({ origin, ...draft }) => {
-    if (origin === undefined || draft.time === undefined) return draft;
+    if (origin === undefined || draft.time === undefined || draft.key !== undefined) return draft;
     return { ...draft, headers: { ...draft.headers, "copy-of": `${draft.time} ${origin}` } };
   });
 }

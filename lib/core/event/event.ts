@@ -24,6 +24,7 @@ export interface EventParts {
   readonly payload: Uint8Array;
   /**
    * If a link has copied the event here: the identities of the buses that it has been on before, the first one first.
+   * An event from an export may begin with `f` 32 times, for an unknown bus.
    */
   readonly via?: readonly string[] | undefined;
   /** Metadata of the payload, by names in lower case, such as `content-type`. */

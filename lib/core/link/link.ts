@@ -3,7 +3,7 @@
  *
  * Links may form a cycle. An event carries the identities of the buses that it has been on, its `via`. Each link adds
  * the identity of its source. A link copies no event to a bus that the event has been on. If two links bring the same
- * event to a bus, its original id lets the bus recognize it.
+ * event to a bus, its origin lets the bus recognize it.
  *
  * @module
  */

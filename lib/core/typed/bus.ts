@@ -155,12 +155,12 @@ export interface PublishOptions {
    * the first wins for `keyForMs`. Later calls store nothing, and return its id and time with `duplicate`.
    *
    * The key of a delayed or recurring event names its schedule instead, and the last wins: it replaces the waiting
-   * one. {@linkcode Later.cancel} takes that key.
+   * one. {@linkcode Later.cancel} takes that key. Once the event is published, the same `due` is a repeat.
    */
   readonly key?: string | undefined;
   /**
    * Time for which the bus remembers the `key`, in milliseconds: up to 365 days. The key outlives a prune of its event.
-   * A delayed or recurring event cannot have this option. `mem:` refuses it, and so does NATS beyond its duplicate window.
+   * A recurring event cannot have this option. `mem:` refuses it, and so does NATS beyond its duplicate window.
    *
    * @default two minutes
    */

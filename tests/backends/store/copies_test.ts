@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { parseEventLine } from "../../../lib/core/bus/publish/json_line.ts";
+import { ensureOrigin } from "../../../lib/core/bus/publish/origin.ts";
 import { encodeEventJson } from "../../../lib/core/event/json.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/serve.ts";
@@ -40,7 +41,7 @@ function formatRow(id: string | undefined, payload: string, topic = "sale", time
 }
 
 async function publishLines({ bus }: Pick<Store, "bus">, lines: readonly string[]): Promise<void> {
-  const events = lines.map((line) => parseEventLine(line));
+  const events = lines.map((line) => ensureOrigin(parseEventLine(line)));
   await Promise.all(events.map(({ topic, payload, ...options }) => bus.publish(topic, payload, options)));
 }
 
@@ -192,6 +193,59 @@ for (const scheme of SCHEMES) {
     for (const store of [target, copy, last]) assert.equal((await readEvents(store)).length, 8, store.address);
   });
 
+  Deno.test(`${scheme} the equal rows of two buses stay apart in exports and links, with and without ids`, async () => {
+    await using stores = createStores();
+    const [a, b, c, target] = await Array.fromAsync(Array(4).fill(scheme), stores.open);
+    const rows = [formatRow("1", "tea"), formatRow(undefined, "tea", "sale.b")];
+    for (const [at, store] of [a, b, c].entries()) await Object.values(IMPORTERS)[2 * at + 1](store, rows);
+    for (const store of [a, b]) await publishLines(target, await exportLines(store));
+    for (const store of [a, b, c]) await linkAll(store, target);
+    assert.equal((await readEvents(target)).length, 6);
+  });
+
+  Deno.test(`${scheme} a link copies a row that has the time of a pruned one`, async () => {
+    await using stores = createStores();
+    const [source, target] = [await stores.open(scheme), await stores.open(scheme)];
+    for (const run of Object.values(IMPORTERS)) {
+      await run(source, [formatRow(undefined, "tea")]);
+      await linkAll(source, target);
+      await source.bus.prune({ keep: 0 });
+    }
+    assert.equal((await readEvents(target)).length, Object.keys(IMPORTERS).length);
+  });
+
+  Deno.test(`${scheme} a row follows the earlier ones of its time after a prune`, async () => {
+    await using stores = createStores();
+    const store = await stores.open(scheme);
+    await pipeLines(store.address, ["1", "2", "3"].map((id) => formatRow(id, `row ${id}`)));
+    await store.bus.prune({ keep: 1 });
+    await pipeLines(store.address, [formatRow("4", "row 4")]);
+    assert.deepEqual(await readPayloads(store), ["row 3", "row 4"]);
+  });
+
+  Deno.test(`${scheme} an exported line is a new event without its id, with a key, or with another time`, async () => {
+    await using stores = createStores();
+    const store = await stores.open(scheme);
+    await publishLines(store, [formatRow("1", "tea")]);
+    const line = JSON.parse((await exportLines(store))[0]);
+    const changes = [{}, { id: undefined }, { key: "k" }, { time: "2026-05-05T00:00:00Z" }];
+    await publishLines(store, changes.map((change) => JSON.stringify({ ...line, ...change })));
+    const days = (await readEvents(store)).map(({ time }) => time.slice(5, 10));
+    assert.deepEqual(days, ["03-04", "03-04", "03-04", "05-05"]);
+  });
+
+  Deno.test(`${scheme} the rows of a batch with an Idempotency-Key are known by their origins, too`, async () => {
+    await using stores = createStores();
+    const store = await stores.open(scheme);
+    await using hub = await serveHub(store.bus, { port: 0, dashboard: false });
+    const body = ["1", "2"].map((id) => formatRow(id, "tea")).join("\n");
+    for (const key of ["a", "b"]) {
+      const headers = { "content-type": "application/x-ndjson", "idempotency-key": key };
+      await (await fetch(`${hub.url}/pub`, { method: "POST", headers, body })).text();
+    }
+    assert.equal((await readEvents(store)).length, 2);
+  });
+
   Deno.test(`${scheme} a link keeps two files with one time and topic, of which one has headers`, async () => {
     await using stores = createStores();
     const [source, target] = [await stores.open("dir:"), await stores.open(scheme)];
@@ -219,11 +273,13 @@ for (const scheme of SCHEMES) {
       for (const headers of [undefined, { a: "b" }]) await source.bus.publish("sale", "tea", { headers });
       // That version stored a copy as any backdated event.
       for (const { time, headers } of await readEvents(source)) {
-        await target.bus.publish("sale", "tea", { time, headers });
+        await target.bus.publish("sale", "tea", { time, headers: { ...headers, "published-by": "ann" } });
       }
       await publishLines(target, await exportLines(source));
     }
-    assert.equal((await readEvents(target)).length, 4);
+    await target.bus.publish("sale", "tea", { time: DATE });
+    await publishLines(target, ['"9-do6dh0gfkl2q"', '"1772582400000-0"'].map((id) => formatRow(id, "tea")));
+    assert.equal((await readEvents(target)).length, 5);
   });
 }
 

@@ -185,7 +185,7 @@ Deno.test("ollie pub --json names the first duplicate and counts all, or names e
   const toLines = (...keys: string[]) => keys.map((key) => `{"topic":"row","payload":1,"key":"${key}"}\n`).join("");
   const ids = (await callOllie(["pub", "--json", "-v", bus], { stdin: toLines("a", "b") })).stdout.split("\n");
   const notice = (line: number, id: string) =>
-    `ollie pub: line ${line}: not published again: ${id} has the same topic, and the same key or origin\n`;
+    `ollie pub: line ${line}: not published again: ${id} has the same topic and key, or time and id\n`;
   const plain = await callOllie(["pub", "--json", bus], { stdin: toLines("c", "a", "b") });
   const total = "ollie pub: not published again: 2 lines in all; --verbose names each\n";
   assert.deepEqual([plain.code, plain.stderr], [0, notice(2, ids[0]) + total]);

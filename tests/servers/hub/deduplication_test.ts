@@ -43,7 +43,7 @@ Deno.test("HTTP, a 9P server and ollie pub report a duplicate", async () => {
   const { code, stderr } = await ollie(["pub", "--json", hub.url.replace("http", "ws")], { stdin: line + line });
   assert.deepEqual([code, stderr], [
     0,
-    `ollie pub: line 1: not published again: ${first.id} has the same topic, and the same key or origin\n` +
+    `ollie pub: line 1: not published again: ${first.id} has the same topic and key, or time and id\n` +
     "ollie pub: not published again: 2 lines in all; --verbose names each\n",
   ]);
 });

@@ -81,6 +81,8 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["pub -p 1883 -t color", "unknown option -p; name a server by its address"],
   ["sub -u ann ./bus", "write :TOKEN@ or USER:PASSWORD@ before the host"],
   ["sub -C 1 ./bus", "write -c N"],
+  ["sub --from 10m ./bus", "write --since TIME"],
+  ["sub --replay 5 ./bus", "write --last N"],
   ["sub --queue paint ./bus", "use ollie work -g GROUP"],
   ["request -H a:b ./bus color", "write --header NAME=VALUE"],
 

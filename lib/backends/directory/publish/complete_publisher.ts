@@ -18,8 +18,16 @@ import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { type Clock, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
-import { type Copy, findOriginal, implyOrigin, isCopy, type StoredEvents } from "../../store/copies.ts";
-import { formatName, SPELLINGS } from "../../store/event_name.ts";
+import {
+  adoptRow,
+  type Copy,
+  findOriginal,
+  findRecordedId,
+  implyOrigin,
+  isCopy,
+  type StoredEvents,
+} from "../../store/copies.ts";
+import { formatName, parseNameTime, SPELLINGS } from "../../store/event_name.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
@@ -92,7 +100,10 @@ export class CompletePublisher extends DirectoryPublisher {
     options: QueueOptions = {},
   ): Promise<Published> {
     const checked = checkEvent({ topic, payload, options }, this.#clock);
-    return this.schedules.storeInOrder(checked, (event) => this.#store(event, options));
+    return this.schedules.storeInOrder(
+      checked,
+      (event) => this.#store(isCopy(event) ? adoptRow(event, this.#stored) : event, options),
+    );
   }
 
   #store(event: NewEvent, { isChained }: QueueOptions = {}): Promise<Published> {
@@ -119,22 +130,29 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /** Yields the names with a time, or with the next nanoseconds that no event of the topic has. */
-  *#generateBackdatedNames(
+  *#generateBackdatedNames(topic: string, timeNs: bigint, options: RawPublishOptions): Generator<string, never> {
+    this.dates.detectStep();
+    if (!this.#isTaken(timeNs, topic)) yield formatName(timeNs, topic, chooseSpelling(options));
+    return yield* this.#generateShiftedNames(topic, timeNs, options);
+  }
+
+  /** @param takenNs a later time that stands in for the event's own */
+  *#generateShiftedNames(
     topic: string,
     ownTimeNs: bigint,
     options: RawPublishOptions,
-    firstNs = ownTimeNs,
+    takenNs = ownTimeNs,
   ): Generator<string, never> {
-    this.dates.detectStep();
     const series = `${ownTimeNs} ${topic}`;
-    const isTaken = (timeNs: bigint) =>
-      listNames(timeNs, topic).some((name) => this.writer.isStaged(name) || statEvent(this.bus.path, name));
-    if (firstNs === ownTimeNs && !isTaken(ownTimeNs)) yield formatName(ownTimeNs, topic, chooseSpelling(options));
     for (;;) {
-      const timeNs = findFreeTime(this.#shiftedTimes.get(series) ?? ownTimeNs, isTaken);
+      const timeNs = findFreeTime(this.#shiftedTimes.get(series) ?? takenNs, (timeNs) => this.#isTaken(timeNs, topic));
       this.#shiftedTimes.set(series, timeNs);
       yield formatName(timeNs, topic, chooseSpelling(options));
     }
+  }
+
+  #isTaken(timeNs: bigint, topic: string): boolean {
+    return listNames(timeNs, topic).some((name) => this.writer.isStaged(name) || statEvent(this.bus.path, name));
   }
 
   /** Yields the names that a copy may have, or returns that of the stored event with its origin. */
@@ -151,12 +169,16 @@ export class CompletePublisher extends DirectoryPublisher {
     const names = listNames(timeNs, topic);
     const name = formatName(timeNs, topic, chooseSpelling(Object.assign(parts, implyOrigin(copy))));
     const startedAt = realTime.now();
+    let recordedId: string | undefined;
     for (let isFirstAttempt = true;; isFirstAttempt = false) {
       while (names.some((name) => this.writer.isStaged(name))) yield undefined;
       const existing = names.filter((name) => statEvent(this.bus.path, name));
-      const original = findOriginal(copy, existing, this.#stored, this.database.current?.sql);
+      const sql = this.database.current?.sql;
+      const original = findOriginal(copy, existing, this.#stored, sql);
       if (original !== undefined) return original.id;
-      if (existing.length > 0) break;
+      // A row must not go before earlier ones, into the place of one that has been pruned.
+      recordedId = sql && findRecordedId(sql, copy);
+      if (existing.length > 0 || recordedId !== undefined) break;
       const temporary = `${this.bus.path}/tmp/${name}`;
       let writerState = isFirstAttempt ? "gone" : checkOtherWriter(temporary, realTime.now() - startedAt);
       if (writerState === "killed") {
@@ -169,7 +191,8 @@ export class CompletePublisher extends DirectoryPublisher {
     }
     // At another time, only the header and the ledger show the origin. A network file system has no ledger.
     Object.assign(parts, { headers, via, entry: this.database.isOnNetwork ? undefined : copy });
-    return yield* this.#generateBackdatedNames(topic, timeNs, copy, timeNs + 1n);
+    const takenTime = parseNameTime(recordedId ?? "") || copy.origin.time;
+    return yield* this.#generateShiftedNames(topic, timeNs, copy, parseEpochNs(takenTime));
   }
 
   /** Removes the file of a killed process from `tmp/`, unless the ledger has accepted it. Rejects if the file stays. */

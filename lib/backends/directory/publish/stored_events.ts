@@ -5,7 +5,7 @@
  */
 import type { StoredEvents } from "../../store/copies.ts";
 import { parseName } from "../../store/event_name.ts";
-import { hasIdentity, readOrCreateIdentity } from "../identity.ts";
+import { readOrCreateIdentity } from "../identity.ts";
 import { statEvent } from "../layout.ts";
 import { readSidecars } from "../sidecars.ts";
 
@@ -19,7 +19,6 @@ export function openStoredEvents(busPath: string, isAccepted = (_id: string) => 
       const { headers, via, fault } = readSidecars(busPath, id);
       return fault === undefined ? { id, ...head, headers, via } : undefined;
     },
-    // No link has read a bus without an identity, so no copy names it.
-    readIdentity: () => hasIdentity(busPath) ? readOrCreateIdentity(busPath) : "",
+    readIdentity: () => readOrCreateIdentity(busPath),
   };
 }

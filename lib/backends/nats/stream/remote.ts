@@ -41,8 +41,7 @@ interface RemoteStream {
   removeConsumer(name: string): void;
 }
 
-/** A message by its sequence, the first of a subject from a sequence on, or the last of a subject. */
-/** Selects one message of a stream. */
+/** A message by its sequence, the first of a subject from a sequence or a time on, or the last of a subject. */
 export interface Query {
   readonly seq?: number;
   readonly start_time?: string;

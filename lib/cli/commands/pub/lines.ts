@@ -12,6 +12,7 @@ import {
   parseEventLine,
   removeHistory,
 } from "../../../core/bus/publish/json_line.ts";
+import { ensureOrigin } from "../../../core/bus/publish/origin.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { TopicError } from "../../../core/event/topic.ts";
@@ -82,7 +83,7 @@ export async function publishLines(
           if (result.duplicate && (++duplicateCount === 1 || values.verbose)) {
             logLine(
               "ollie pub",
-              `line ${number}: not published again: ${result.id} has the same topic, and the same key or origin`,
+              `line ${number}: not published again: ${result.id} has the same topic and key, or time and id`,
             );
           }
           await report(result);
@@ -196,7 +197,8 @@ async function createLineParser(
   const defaults = getTiming?.();
   return (line) => {
     const event = parseEventLine(decodeEventLines(line), defaults);
-    if (bus === undefined || bus.capabilities.headers) return event;
+    if (bus === undefined || bus.capabilities.backdating) return ensureOrigin(event);
+    if (bus.capabilities.headers) return event;
     const undated = removeHistory(event);
     return { ...undated, ...adaptTextMark(undated, bus.capabilities) };
   };

@@ -11,7 +11,7 @@ import { isRecord } from "../../../platform/runtime/options.ts";
 import { readText } from "../../event/charset.ts";
 import type { SeriesEvent } from "./batch.ts";
 import { type EventOptions, parseEventContent, parseEventOptions, type RefuseField } from "./fields.ts";
-import { findOrigin, markCopy, removeOrigin, UNKNOWN_BUS } from "./origin.ts";
+import { findOrigin, markCopy, readOrigin, removeOrigin, UNKNOWN_BUS } from "./origin.ts";
 
 /** A line is not an event. The message says why. */
 export class EventLineError extends Error {
@@ -69,10 +69,17 @@ export function parseEventLine(line: string, defaults?: EventOptions): SeriesEve
   const event = { topic, payload: content.payload, ...defaults, ...options };
   if (content.headers !== undefined) event.headers = content.headers;
   const { time, headers, via } = options;
-  if (time === undefined || id === null || event.key !== undefined) return event;
+  if (time === undefined) return event;
+  if (id === null || options.key !== undefined) return { ...event, headers: removeOrigin(event.headers) };
   // JavaScript would round an id of 64 bits.
   const exactId = typeof id === "string" ? id : new JsonText(minifyJson(extractRawField(line, "id") ?? ""));
-  return { ...event, ...markCopy(findOrigin({ id: exactId, time, topic, headers, via }, UNKNOWN_BUS), event.headers) };
+  // A directory moves a copy by nanoseconds. Any other difference is a correction.
+  const isRedated = readOrigin(headers)?.time.startsWith(time.slice(0, "2026-03-04T00:00:00".length)) === false;
+  const origin = findOrigin(
+    { id: exactId, time, topic, via, headers: isRedated ? removeOrigin(headers) : headers },
+    UNKNOWN_BUS,
+  );
+  return { ...event, ...markCopy(origin, event.headers) };
 }
 
 /** Returns the fields that are not options in a line with an `id`, such as Ollie prints for an event or a job. */

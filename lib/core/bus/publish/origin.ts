@@ -1,6 +1,6 @@
 /**
  * The origin of an event, by which a bus recognizes a copy. Two events of a topic are the same if they have the same
- * time and id on the same first bus. An imported line names no bus, and so matches each.
+ * time and id on the same first bus. A line of an export may not name its bus, and then matches each.
  *
  * A copy has its origin in a header, which passes through each store, server and export.
  *
@@ -10,6 +10,7 @@ import { type JsonText, stringifyJson } from "../../../platform/encoding/json.ts
 import type { EventParts } from "../../event/event.ts";
 import { ORIGIN_HEADER } from "../../event/headers.ts";
 import { encodeTopic } from "../../event/topic.ts";
+import type { RawPublishOptions } from "../bus.ts";
 import { hashScheduleKey } from "./recurrence.ts";
 
 /** Where an event was stored first. */
@@ -89,6 +90,16 @@ export function readOrigin(headers: EventParts["headers"]): Origin | undefined {
 export function markCopy(origin: Origin, headers: EventParts["headers"]): Pick<EventParts, "time" | "headers"> {
   const { time, bus, id } = origin;
   return { time, headers: { ...headers, [ORIGIN_HEADER]: `${time} ${bus === UNKNOWN_BUS ? "-" : bus} ${id}` } };
+}
+
+/**
+ * Gives a backdated event that has no origin one of its own. Its id would not do: another bus, or this one after a
+ * prune, may give that id to another event with the same time.
+ */
+export function ensureOrigin<Options extends RawPublishOptions>(options: Options): Options {
+  const { time, headers } = options;
+  if (time === undefined || readOrigin(headers)?.time === time) return options;
+  return { ...options, ...markCopy({ time, bus: UNKNOWN_BUS, id: `"${crypto.randomUUID()}"` }, headers) };
 }
 
 /** Returns the headers without the origin; `undefined` if no others remain. */

@@ -129,7 +129,7 @@ function toDeduplicationOptions(
   { lastingKeys }: Capabilities,
 ): RawPublishOptions {
   if (!isDelayed) return { key, keyForMs: lastingKeys ? DELIVERY_KEY_FOR_MS : undefined };
-  // With a key, a retry would move the schedule, or add another once that has fired.
+  // With a key, a retry would move the schedule, or add another with a new due time.
   return { producer: { id: `${topic} ${key}`, sequence: 0, oldest: 0 } };
 }
 

@@ -25,13 +25,13 @@ export const QUERY_OPTIONS: readonly string[] = [...PLAIN_OPTIONS, ...WEBHOOK_OP
  * Returns the parameters of a request that can be options, without their prefix.
  *
  * @param isBatch whether the body is a batch, whose sender knows Ollie, and so is not that of a webhook
- * @throws {HttpError} If an unknown name has the prefix.
+ * @throws {HttpError} If an unknown name has the prefix, or a misspelling of it.
  */
 export function selectOptionParameters(request: Request, isBatch: boolean): QueryParameters {
   const parameters = readQuery(request);
   const needsPrefix = parameters.length > 0 && !isBatch && isWebhookRequest(request);
   return parameters.flatMap(([name, text]): QueryParameters => {
-    if (!name.startsWith(OPTION_PREFIX)) return needsPrefix ? [] : [[name, text]];
+    if (!/^ollie[-_]/i.test(name)) return needsPrefix ? [] : [[name, text]];
     if (!WEBHOOK_OPTIONS.includes(name)) {
       throw new HttpError(400, `unknown parameter ${quoteStart(name)}; use ${WEBHOOK_OPTIONS.join("=, ")}=`);
     }

@@ -63,7 +63,7 @@ testOnNats("the retry of a pruned job names a command that publishes it again", 
   await ollie(commands[2].split(" "), { stdin: await succeed(...commands[1].split(" ")) });
   await using jobs = bus.work("g");
   const [retried, republished] = [await takeJob(jobs), await takeJob(jobs)];
-  assert.deepEqual([retried.text(), republished.text(), republished.headers], ["bad 2", "bad 1", { to: "ann" }]);
+  assert.deepEqual([retried.text(), republished.text(), republished.headers?.to], ["bad 2", "bad 1", "ann"]);
 });
 
 for (const state of ["waiting", "running"]) {

@@ -361,6 +361,7 @@ Deno.test("an option with the prefix applies to a webhook and to any other reque
 Deno.test("a wrong option with the prefix is refused", async () => {
   await using hub = await served();
   assert.match((await hub.post(`${PLAIN}&ollie-delay=1h`)).text, /^unknown parameter "ollie-delay"; use ollie-due=, /);
+  assert.match((await hub.post(`${PLAIN}&Ollie_TTL=1h`)).text, /^unknown parameter "Ollie_TTL"; /);
   assert.match((await hub.post(`${PLAIN}&ollie-ttl=soon`)).text, /^ttl= takes a length of time /);
   assert.deepEqual(await hub.stored(), []);
 });

@@ -38,7 +38,7 @@ Deno.test("a copy by JSON lines has each event once, with its time, topic, heade
   const lines = `ollie events -f json "$A" > "$A/lines"`;
   const copies = Array.from({ length: 3 }, () => 'ollie pub --json "$B" < "$A/lines" &').join("\n");
   const { code, stderr } = await shell(`${lines}\n${copies}\nwait`, { env: { A: from, B: to } });
-  assert.deepEqual([code, stderr], [0, ""]);
+  assert.deepEqual([code, stderr.replace(/^ollie pub: (line \d+: )?not published again: .*\n/gm, "")], [0, ""]);
   const original = await readEvents(from);
   assert.equal(original.length, count);
   assert.deepEqual(await readEvents(to), original);
@@ -67,7 +67,9 @@ for (const store of ["", "sqlite:"]) {
       };
       const sales = ["coffee", "coffee", "tea", "coffee"];
       const rows = sales.map((payload) => JSON.stringify({ time: "2020-12-01T09:00:00Z", topic: "sale", payload }));
-      const expected = sales.map((payload, at) => `2020-12-01T09:00:00.00000000${at}Z ${payload}\n`).join("");
+      const expected = sales.map((payload, at) => `2020-12-01T09:00:00.00000000${store ? 0 : at}Z ${payload}\n`).join(
+        "",
+      );
       assert.equal(await publish(rows.join("\n")), expected);
       assert.equal(await publish(await succeed("events", "--json", bus)), expected);
     });
