@@ -27,14 +27,13 @@ test("copies keep their time and order, are stored once, and age from their arri
   assert.equal((await withClock(2 * DAY_MS, () => pruneDatabase(path, { olderThanMs: DAY_MS }))).events, 4);
 });
 
-test("a copy repeats only a stored event with the same time, topic and id, and no key", async (bus) => {
+test("a copy repeats only a stored event with the same time, topic and id", async (bus) => {
   const copy = async (topic: string, nanoseconds: number, key?: string) =>
     (await bus.publish(topic, "same", toCopy({ time: `2020-05-08T12:34:56.${100_000_000 + nanoseconds}Z`, key })))
       .id;
   const ids = [await copy("a/b", 1), await copy("b", 1), await copy("a/b", 0), await copy("a/b", 2)];
-  ids.push(await copy("a/b", 1, "k"));
   assert.equal(new Set(ids).size, ids.length);
-  assert.deepEqual([await copy("a/b", 1), await copy("b", 1)], ids.slice(0, 2));
+  assert.deepEqual([await copy("a/b", 1), await copy("b", 1, "k")], ids.slice(0, 2));
   await bus.prune({ keep: 0 });
   await copy("b", 1);
   assert.deepEqual(await readTexts(bus), ["same"]);

@@ -70,7 +70,9 @@ export function parseEventLine(line: string, defaults?: EventOptions): SeriesEve
   if (content.headers !== undefined) event.headers = content.headers;
   const { time, headers, via } = options;
   if (time === undefined) return event;
-  if (id === null || options.key !== undefined) return { ...event, headers: removeOrigin(event.headers) };
+  if (id === null || options.key !== undefined) {
+    return readOrigin(headers) === undefined ? event : { ...event, headers: removeOrigin(event.headers) };
+  }
   // JavaScript would round an id of 64 bits.
   const exactId = typeof id === "string" ? id : new JsonText(minifyJson(extractRawField(line, "id") ?? ""));
   // A directory moves a copy by nanoseconds. Any other difference is a correction.

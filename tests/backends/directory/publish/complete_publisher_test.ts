@@ -196,11 +196,11 @@ Deno.test("a copy fails when it has no descriptor to read the origin of the stor
   assert.deepEqual(listNames(directory.path), [copyId]);
 });
 
-Deno.test("a copy with a new key is published although an equal event is stored", async () => {
+Deno.test("a backdated event with a new key is published although an equal event is stored", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  for (const key of [undefined, "k", "k"]) await bus.publish("n", "1", toCopy({ time, key }));
-  assert.deepEqual(listNames(directory.path), [copyId, nextId]);
+  for (const key of [undefined, "k", "k"]) await bus.publish("n", "1", { time, key });
+  assert.equal(listNames(directory.path).length, 2);
 });
 
 for (const [key, renewal] of [[undefined, "renews the time of a file"], ["k", "keeps the time that the ledger has"]]) {

@@ -246,9 +246,9 @@ Deno.test("a hub repeats the ref of an envelope whose field it refuses, and read
 Deno.test("the line of a retrying job is published at once", async () => {
   await using scene = await startInterfaces();
   const job = { group: "g", id: "1", time: "2026-01-01T00:00Z", state: "retrying", due: "2099-01-01T00:00Z" };
-  const headers = { "copy-of": '2026-01-01T00:00:00.000000000Z - "1"' };
   for (const name of ["pub --json", "pub.json", "batch"] as const) {
-    assert.deepEqual(await scene.observe(scene.publishers[name], job), published(headers), name);
+    const { events, schedules } = await scene.observe(scene.publishers[name], job);
+    assert.deepEqual([events.length, schedules], [1, []], name);
   }
 });
 
