@@ -139,8 +139,7 @@ async function checkFreedKey(bus: RawBus): Promise<void> {
 async function checkRepeat(bus: RawBus): Promise<void> {
   await using events = await awaitReady(bus.subscribe("n"));
   const options = { due: new Date(Date.now() + 30).toISOString(), key: "k" };
-  await bus.publish("n", "reminder", options);
-  await bus.publish("n", "reminder", options);
+  do await bus.publish("n", "reminder", options); while (Date.now() <= Date.parse(options.due));
   assert.deepEqual(await takeTexts(events, 1), ["reminder"]);
   assert.equal((await bus.publish("n", "repeat", options)).duplicate, true);
   const { id } = await bus.publish("n", "next", { due: FAR_FUTURE, key: "k" });
