@@ -109,8 +109,8 @@ for (const seed of chooseCases({ quick: [1, 2, 3], slow: Array.from({ length: 30
     const [first, second, last] = await Array.fromAsync([0, 1, 2], () => stores.open(pick(SCHEMES)));
     // The topic and the payload of each origin that a bus has.
     const expected = new Map([first, second, last].map((store) => [store, new Map<string, string>()]));
-    const add = (store, origin, content) => expected.get(store).getOrInsert(origin, content);
-    const copy = (from, to) => expected.get(from).forEach((content, origin) => add(to, origin, content));
+    const add = (store: Store, origin: string, content: string) => expected.get(store)?.getOrInsert(origin, content);
+    const copy = (from: Store, to: Store) => expected.get(from)?.forEach((content, origin) => add(to, origin, content));
     const importRows = async () => {
       const lines = Array.from({ length: 1 + random(8) }, () => {
         const id = pick([undefined, "1", "2", '"1"', "1800000000000000001", "1800000000000000002", '"tx \\u00e9"']);

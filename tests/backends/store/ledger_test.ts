@@ -107,7 +107,7 @@ function addKeysWithNul(ledgerPath: string, topic: string, count: number, expire
   database.exec("BEGIN");
   for (let at = 0; at < count; at++) insert.run(`${at}`, expires, topic);
   database.exec("COMMIT");
-  const countKeys = () => database.prepare("SELECT count(*) AS count FROM keys").get().count;
+  const countKeys = () => database.prepare("SELECT count(*) AS count FROM keys").get()?.count;
   return { countKeys, [Symbol.dispose]: () => database.close() };
 }
 
@@ -130,7 +130,8 @@ test("remembers the key of a delayed event from its publication on, for its own 
   const due = inMs(HOUR_MS);
   const publishBoth = () =>
     Promise.all([{ key: "short" }, LASTING].map((key) => bus.publish("a", "", { due, ...key })));
-  const repeatBoth = (aheadMs) => withClock(aheadMs, async () => (await publishBoth()).map((it) => it.duplicate));
+  const repeatBoth = (aheadMs: number) =>
+    withClock(aheadMs, async () => (await publishBoth()).map((it) => it.duplicate));
   await publishBoth();
   assert.equal(await withClock(DAY_MS, () => publishDue(bus)), 2);
   assert.deepEqual(await repeatBoth(DAY_MS + MINUTE_MS), [true, true]);

@@ -21,7 +21,7 @@ const ACCEPTED = [
   ["c++", "c++"],
 ];
 const TOPICS = [...new Set(ACCEPTED.map(([, topic]) => topic))];
-const STORED = { from: "start", until: "now" };
+const STORED = { from: "start", until: "now" } as const;
 
 /** Serves a bus that has an event on each topic, whose payload is the topic. */
 async function serveTopics(): Promise<ServedDirectory> {
@@ -38,7 +38,7 @@ async function checkFilters(name: string, readFirst: (filter: string) => Promise
 Deno.test("HTTP refuses a false wildcard", async () => {
   await using served = await serveTopics();
   let groups = 0;
-  const targets = {
+  const targets: Record<string, (filter: string) => string> = {
     path: (filter) => `GET /sub/${filter}?replay=all&until=now&format=ndjson`,
     parameter: (filter) => `GET /sub?topic=${filter}&replay=all&until=now&format=ndjson`,
     history: (filter) => `GET /history/${filter}`,
@@ -59,7 +59,7 @@ Deno.test("9P refuses a false wildcard", async () => {
   await using served = await serveTopics();
   await using server = await serveNinep(served.bus, { listen: "tcp:127.0.0.1:0" });
   await using client = await NinepClient.connect(server.addresses[0]);
-  const readFirst = async (path, request) => {
+  const readFirst = async (path: string, request: string) => {
     await using file = await client.open(path, "readwrite");
     await file.write(new TextEncoder().encode(`${request}\n`));
     return /"payload":"(.*?)"/.exec(new TextDecoder().decode(await file.read()))?.[1];
@@ -72,7 +72,7 @@ Deno.test("9P refuses a false wildcard", async () => {
 Deno.test("the library refuses a false wildcard", async () => {
   await using served = await serveTopics();
   await using spoke = new Spoke(served.url);
-  for (const [name, bus] of [["bus", wrapBus(served.bus)], ["Spoke", spoke]]) {
+  for (const [name, bus] of [["bus", wrapBus(served.bus)], ["Spoke", spoke]] as const) {
     await checkFilters(name, async (filter) => (await Array.fromAsync(bus.subscribe(filter, STORED)))[0]?.detail);
     assert.throws(() => bus.work("g", "approval.*:*", () => {}), /is not a wildcard/);
   }

@@ -61,9 +61,9 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
 });
 
 Deno.test("an action is refused if its batch or its secret has a NUL", () => {
-  const parse = (type, values) =>
+  const parse = (type: "log" | "lease", values: Record<string, string>) =>
     parseJobAction(type, { get: (name) => values[name], refuse: (name, problem) => new Error(`${name} ${problem}`) });
-  assert.equal(parse("log", { text: "a\0b", batch: "ab" }).batch, "ab");
+  assert.deepEqual(parse("log", { text: "a\0b", batch: "ab" }), { type: "log", text: "a\0b", skipped: 0, batch: "ab" });
   assert.throws(() => parse("log", { text: "", batch: "a\0b" }), /batch takes at most 64 characters other than NUL/);
   assert.throws(() => parse("lease", { lease: "1m", secret: "a\0b" }), /secret takes .* other than NUL/);
 });

@@ -81,7 +81,7 @@ Deno.test("a hub names the token of a link, not the publisher on its source", as
   await using _link = await link(source, target);
   await source.publish("chat", "x", { headers: { "published-by": "bob", language: "en" } });
   const [{ headers }] = await take(events, 1);
-  assert.deepEqual([headers.language, headers["published-by"]], ["en", "mirror"]);
+  assert.deepEqual([headers?.language, headers?.["published-by"]], ["en", "mirror"]);
 });
 
 Deno.test("a hub refuses an event whose headers leave no room for the name", async () => {

@@ -21,7 +21,7 @@ Deno.test("a __subscribe with a near miss gets the right name, and subscribes to
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   using client = await RawWebSocket.connect(Number(new URL(hub.url).port));
-  const refuse = async (request, start) => {
+  const refuse = async (request: object, start: string) => {
     await client.say({ type: "__subscribe", ref: 7, ...request }, { type: "color", payload: "red" });
     const [{ type, payload }, ...others] = await client.settled();
     assert.deepEqual([type, payload.code, payload.ref, others], ["__error", "invalid", 7, []]);
@@ -58,7 +58,7 @@ Deno.test("a request over 9P with a near miss gets the right name", async () => 
   await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
   await using client = await NinepClient.connect(server.addresses[0]);
   await using file = await client.open("event", "readwrite");
-  const write = (request) => file.write(new TextEncoder().encode(request));
+  const write = (request: string) => file.write(new TextEncoder().encode(request));
   for (const [wrong, right] of NEAR_MISSES) {
     await assert.rejects(write(`color ${wrong}=5`), new RegExp(`${wrong}= is unknown; write ${right}=, which takes `));
   }
