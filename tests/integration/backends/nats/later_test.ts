@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
+import { resolveOverdue } from "../../../../lib/core/bus/publish/options.ts";
 import { scopeKey } from "../../../../lib/core/bus/publish/recurrence.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
@@ -157,10 +158,10 @@ Deno.test("a retry of an overdue event on NATS removes the schedule that its fir
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
   await bus.publish("n", "replaced", { due: FAR, key: "k" });
-  const producer = { id: "p", sequence: 0, oldest: 0 };
-  // Without the key, this does what an attempt does that ends once its event is stored.
-  await bus.publish("n", "overdue", { producer });
-  await bus.publish("n", "overdue", { producer, due: "2020-01-01T00:00:00Z", key: "k" });
+  const options = { producer: { id: "p", sequence: 0, oldest: 0 }, due: "2020-01-01T00:00:00.000000000Z", key: "k" };
+  // This does what an attempt does that ends once its event is stored.
+  await bus.publish("n", "overdue", resolveOverdue("n", options));
+  await bus.publish("n", "overdue", options);
   assert.deepEqual([await storedTexts(bus), await bus.later?.list()], [["overdue"], []]);
 });
 
