@@ -10,6 +10,7 @@ import { awaitUnused } from "../../../lib/backends/store/move/exclusion.ts";
 import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
 import { toCopy } from "../../support/copies.ts";
+import { erasePage, listPages } from "../../support/damage.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
@@ -63,6 +64,18 @@ async function drain(bus: RawBus, group: string): Promise<string[]> {
 
 for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]) {
   const toAddresses = ({ path }: { path: string }) => [`${scheme}${path}/old`, `sqlite:${path}/new.db`];
+
+  Deno.test(`a move fails at a damaged page among the schedules of ${store}, which stays in use`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const due = "2200-01-01T00:00:00Z";
+    await use(from, (bus) => Promise.all(Array.from({ length: 200 }, () => bus.publish("a", "soon", { due }))));
+    const file = `${directory.path}/old${scheme ? "" : "/work/groups.db"}`;
+    erasePage(file, listPages(file).filter(({ name }) => name === "schedules")[1].page);
+    await assert.rejects(move(from, to, { force: true }), /rows can be read|malformed/);
+    await assert.rejects(use(to, (bus) => bus.ping()), /a move into it has not ended/);
+    await use(from, (bus) => bus.publish("a", "still usable"));
+  });
 
   Deno.test(`each question and each position of ${store} has the same answer after a move`, async () => {
     using directory = temporaryDirectory();
@@ -406,4 +419,18 @@ Deno.test("a SQLite bus lists a moved event under the name of its file", async (
     assert.deepEqual(await catalog?.find(name), entry);
     assert.equal((await catalog?.read(entry))?.text(), "x");
   });
+});
+
+Deno.test("a move reports the events that a SQLite bus counts, but whose rows are gone", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`sqlite:${directory.path}/old.db`, `sqlite:${directory.path}/new.db`];
+  await use(from, (bus) => Promise.all(Array.from({ length: 5000 }, () => bus.publish("a", ""))));
+  {
+    using sql = new DatabaseSync(`${directory.path}/old.db`);
+    sql.exec("DELETE FROM log WHERE seq IN (SELECT seq FROM log LIMIT 2 OFFSET 1)");
+  }
+  const losses: string[] = [];
+  await assert.rejects(move(from, to, { onLoss: (loss) => losses.push(loss) }), /add --force/);
+  assert.deepEqual(losses, ["2 of 5000 events: the bus counts them, but has lost their rows"]);
+  assert.equal(await move(from, to, { force: true }), 4998);
 });

@@ -1,6 +1,7 @@
 /** The transactions and the snapshots of a connection. */
 import assert from "node:assert/strict";
-import { isLocked, runIfUnused } from "../../../lib/platform/sqlite/sqlite.ts";
+import { isCorrupt, isLocked, runIfUnused, Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { erasePage, listPages } from "../../support/damage.ts";
 import { addNumber, NumberDatabase, readNumbers } from "./database.ts";
 
 Deno.test("a transaction changes nothing when its function or its commit fails", () => {
@@ -62,4 +63,21 @@ Deno.test("runIfUnused calls its function only while no connection is open, and 
   assert.deepEqual(Deno.readFileSync(`${database.path}-wal`), wal);
   assert.deepEqual(readNumbers(database.connect()), [1]);
   assert.equal(runIfUnused(database.path, () => "called"), undefined);
+});
+
+Deno.test("an iteration fails at a damaged page, whether that is the first, the last or one between them", () => {
+  for (const at of [0, 1, -1]) {
+    using database = new NumberDatabase();
+    const writer = new Sqlite(database.path);
+    // SQLite counts these rows by their index, which stays sound.
+    writer.exec("CREATE TABLE texts (number INTEGER UNIQUE, text TEXT)");
+    const insert = (number: number) => writer.run("INSERT INTO texts VALUES (?, ?)", number, "x".repeat(100));
+    writer.transaction(() => Array.from({ length: 200 }, (_, number) => insert(number)));
+    assert.equal([...writer.iterateArrays("SELECT * FROM texts")].length, 200);
+    writer.close();
+    erasePage(database.path, listPages(database.path).filter(({ name }) => name === "texts").at(at)!.page);
+    for (const select of ["SELECT * FROM texts", "SELECT * FROM texts ORDER BY text"]) {
+      assert.throws(() => [...database.connect().iterateArrays(select)], isCorrupt);
+    }
+  }
 });

@@ -66,7 +66,7 @@ export class MoveSource {
     this.#listener.onLoss(description);
   }
 
-  /** Reads all rows in order of arrival, also tombstones and expired events. It reports each unreadable file. */
+  /** Reads all rows in order of arrival, also tombstones and expired events. It reports each missing event. */
   async *readPages(): AsyncGenerator<SourceRow[]> {
     const { table } = this.store;
     for (const path of this.store.listForeignFiles?.() ?? []) this.reportLoss(`the file ${path}: it is not an event`);
@@ -82,6 +82,9 @@ export class MoveSource {
         this.#listener.onProgress(done, total);
         await yieldToEventLoop();
       }
+    }
+    if (done < total) {
+      this.reportLoss(`${total - done} of ${total} events: the bus counts them, but has lost their rows`);
     }
     this.loadedEvents = loaded;
   }
