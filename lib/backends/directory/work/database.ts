@@ -44,7 +44,7 @@ import {
   Sqlite,
   suggestDiskRemedy,
 } from "../../../platform/sqlite/sqlite.ts";
-import { retryWhileInUse } from "../../../platform/sqlite/unusable_database.ts";
+import { retryWhileInUse, UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { FORMAT, FORMAT_VIEW, migrate } from "../../store/format.ts";
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
@@ -272,7 +272,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
     migrate(sql, { store: "directory", path: this.#path, log, hasCurrentSchema });
     if (!hasCurrentSchema(sql)) {
-      throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
+      const remedy = "if another program has changed the tables, undo that; otherwise restore work/ from a backup";
+      throw new UnusableDatabaseError("failed", "the database in work/ has other tables than Ollie writes", remedy);
     }
     const files = { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) };
     this.#files = this.#resources.use(new WriterFiles(this.#path, files));

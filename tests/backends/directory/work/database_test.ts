@@ -9,6 +9,7 @@ import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { assertOrder, recordSteps, replaceSyncs } from "../../../support/disk_steps.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { runSql } from "../../store/work/database.ts";
 
 function schedule(bus: DirectoryBus, topic: string): Promise<unknown> {
   return bus.publish(topic, "", { due: "2999-01-01T00:00:00Z" });
@@ -118,4 +119,16 @@ Deno.test("a bus stores nothing in its database when a move begins while it open
     if (synced === "work") Deno.writeTextFileSync(`${path}/${FENCE_FILE}`, formatFence("sqlite:new"));
   });
   await assert.rejects(schedule(bus, "a"), /it has moved to sqlite:new/);
+});
+
+Deno.test("a bus keeps its schedules after ANALYZE, and asks only to undo an added index", async () => {
+  using directory = temporaryDirectory();
+  {
+    await using bus = new DirectoryBus(directory.path);
+    await schedule(bus, "a");
+  }
+  runSql(directory.path, "ANALYZE; CREATE INDEX mine ON schedules (topic)")[Symbol.dispose]();
+  await assert.rejects(listSchedules(directory.path), /other tables than Ollie writes; (?!.*remove).*undo that/);
+  runSql(directory.path, "DROP INDEX mine")[Symbol.dispose]();
+  assert.deepEqual(await listSchedules(directory.path), ["a"]);
 });
