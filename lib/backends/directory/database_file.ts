@@ -18,9 +18,6 @@ import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 /** File name suffixes of a database, its write-ahead log and its shared memory. */
 export const DATABASE_SUFFIXES = ["", "-wal", "-shm"] as const;
 
-/** Maximum bytes of the path of a database. SQLite allows 512, including `-journal`. */
-export const MAX_DATABASE_PATH_BYTES = 503;
-
 /** Maximum bytes of the file `origin`. */
 const MAX_ORIGIN_BYTES = 32;
 

@@ -5,7 +5,6 @@
  * @module
  */
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
-import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
@@ -52,13 +51,7 @@ import { checkFence } from "../../store/move/fence.ts";
 import { SESSION_SCHEMA } from "../../store/session_tables.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_tables.ts";
-import {
-  checkConnection,
-  checkDatabaseFiles,
-  claimDatabase,
-  MAX_DATABASE_PATH_BYTES,
-  resolveDatabasePath,
-} from "../database_file.ts";
+import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 
 /** The name of the database in `DIR/work/`. */
@@ -221,7 +214,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     try {
       this.sql = checkConnection(new DurableSqlite(path, options), path);
     } catch (error) {
-      throw explainOpenError(error, bus, path, file);
+      throw explainOpenError(error, bus, file);
     }
     // A program may exit without closing its bus.
     this.#resources.use(onExit(() => this[Symbol.dispose]()));
@@ -440,8 +433,8 @@ function createEmptyDatabase(path: string, workDirectory: FileInfo): void {
 }
 
 /** Finds out why SQLite cannot open a file, since it names no reason. A trial open could release locks. */
-function explainOpenError(error: unknown, bus: PinnedPath, path: string, { uid }: FileInfo): unknown {
-  if (!isFailedOpen(error) || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
+function explainOpenError(error: unknown, bus: PinnedPath, { uid }: FileInfo): unknown {
+  if (!isFailedOpen(error)) return error;
   try {
     // This fails if the process has too many open files.
     Deno.openSync(`${bus.path}/events`).close();
