@@ -78,7 +78,7 @@ export class CursorFile implements Cursor {
   }
 
   /**
-   * Opens a cursor. The file need not exist.
+   * Opens a cursor. The file may be missing or empty.
    *
    * @throws {BusError} If the file is damaged, in use, or cannot be read and written.
    */
@@ -90,8 +90,8 @@ export class CursorFile implements Cursor {
       cursor.#lock = await lockForAllRuntimes(cursor.#path);
       cursor.#file = await openLocked(cursor.#path);
       if (cursor.#file !== undefined) confirmPath(cursor.#path, cursor.#file);
-      const text = cursor.#file === undefined ? RESERVED_TEXT : readCursorText(cursor.#file);
-      if (text === RESERVED_TEXT) cursor.#appendedLines = Infinity;
+      const text = cursor.#file === undefined ? "" : readCursorText(cursor.#file);
+      if (text === "") cursor.#appendedLines = Infinity;
       else {
         cursor.#load(text);
         cursor.#rewrite("replace");
@@ -187,11 +187,12 @@ export class CursorFile implements Cursor {
 /**
  * Reads a cursor's file. Its size has no limit, so its start must show first that it is not another file.
  *
+ * @returns an empty text if the file has no position yet
  * @throws {Error} If the file is not a cursor.
  */
 function readCursorText(file: OpenFile): string {
   const start = readLocked(file, SECTOR_BYTES);
-  if (start === RESERVED_TEXT) return start;
+  if (start === "" || start === RESERVED_TEXT) return "";
   if (start.startsWith(`${HEADER}\n`)) return readLocked(file);
   throw new Error(
     `it is damaged: it does not begin with "${HEADER}"; check the path, and if it is a cursor, ${DAMAGED_FILE_REMEDY}`,
@@ -200,10 +201,12 @@ function readCursorText(file: OpenFile): string {
 
 /** Prepares a cursor for a thread that will be confined, and can then neither create nor replace the file. */
 export async function reserveCursorFile(path: string): Promise<void> {
-  const file = await openLocked(path, 0) ?? writeLocked(path, RESERVED_TEXT, choosePermissions(path), "create");
+  const file = await openLocked(path, 0);
   // Another file must stay as it is. The confined thread reports it.
-  const isCursor = tryOrUndefined(() => readCursorText(file)) !== undefined;
-  (isCursor ? breakHardLink(path, file) : file).close();
+  const text = file === undefined ? "" : tryOrUndefined(() => readCursorText(file));
+  if (file !== undefined && text !== "") return (text === undefined ? file : breakHardLink(path, file)).close();
+  using _unused = file;
+  writeLocked(path, RESERVED_TEXT, choosePermissions(path), file === undefined ? "create" : "replace").close();
 }
 
 /**

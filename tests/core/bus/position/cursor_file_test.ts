@@ -3,6 +3,7 @@ import type { EventRecord, PositionRecord } from "../../../../lib/core/bus/posit
 import { CursorFile, reserveCursorFile } from "../../../../lib/core/bus/position/cursor_file.ts";
 import { caller } from "../../../../lib/platform/files/trust.ts";
 import { BusError } from "../../../../mod.ts";
+import { assumeConfinement } from "../../../support/confinement.ts";
 import { replaceSyncs } from "../../../support/disk_steps.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -86,6 +87,25 @@ Deno.test("reserving a cursor leaves another file with a hard link as it is", as
   assert.deepEqual(Deno.readFileSync(path), Uint8Array.of(0xff, 0xfe));
 });
 
+Deno.test("an empty file is a new cursor, which keeps its mode and leaves its other names empty", async () => {
+  for (const isConfined of [false, true]) {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/cursor`;
+    Deno.writeTextFileSync(path, "", { mode: 0o640 });
+    Deno.linkSync(path, `${path}.snapshot`);
+    if (isConfined) await reserveCursorFile(path);
+    {
+      using _confinement = isConfined ? assumeConfinement() : undefined;
+      using cursor = await CursorFile.open(path);
+      assert.equal(cursor.state.committed, undefined);
+      cursor.record(START);
+    }
+    using cursor = await CursorFile.open(path);
+    assert.deepEqual(cursor.state.compact(), [START]);
+    assert.deepEqual([Deno.statSync(path).mode, Deno.readTextFileSync(`${path}.snapshot`)], [0o100640, ""]);
+  }
+});
+
 Deno.test("a cursor records ids with any characters", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/cursor`;
@@ -131,7 +151,7 @@ Deno.test("a cursor without a good record is reported, and left as it is", async
   const path = `${directory.path}/cursor`;
   const good = await writeCursor(path);
   const damaged: [text: string, what: RegExp][] = [
-    ["", /it does not begin with "ollie cursor 2"/],
+    ["\n", /it does not begin with "ollie cursor 2"/],
     ["garbage\n", /does not begin/],
     [good.replace("\n", "\r\n"), /does not begin/],
     ["\0".repeat(good.length), /does not begin/],
