@@ -9,11 +9,15 @@ import { openLocked, writeLocked } from "../../platform/files/locked_file.ts";
 import { MAX_TEXT_FILE_BYTES, readFileText } from "../../platform/files/text_file.ts";
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
+import { isSystemError } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { hashToken, parseTokenFile, parseTokenLine, splitTokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
 const TOKEN_BYTES = 24;
+
+/** Maximum time for which one other process may hold the lock, in milliseconds. Each change restarts the wait. */
+const LOCK_TIMEOUT_MS = 10_000;
 
 /** The first line of a new file. A hub refuses an empty file, since a program may have failed to write it. */
 const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and revokes them.\n";
@@ -74,9 +78,10 @@ export async function revokeTokens(path: string, nameOrId: string): Promise<bool
   return revokedHashes.size > 0;
 }
 
+/** @param change returns the new text. It is called again if another process has created the file meanwhile */
 async function rewriteTokenFile(path: string, change: (text?: string, info?: FileInfo) => string): Promise<void> {
   const target = resolveTrustedSymlink(path);
-  using file = await openLocked(target);
+  using file = await openLocked(target, LOCK_TIMEOUT_MS);
   if (file !== undefined) confirmPath(target, file);
   const oldInfo = file?.statSync();
   const oldText = file && await readFileText((buffer) => file.readSync(buffer), { isLossy: true });
@@ -86,7 +91,14 @@ async function rewriteTokenFile(path: string, change: (text?: string, info?: Fil
     throw new TokensError("cannot add a token: the file would be too large for a hub; revoke some tokens, or use JWTs");
   }
   const content = text.trim() === "" ? HEADER : text;
-  if (oldInfo === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
+  if (oldInfo === undefined) {
+    try {
+      return writeLocked(target, content, PRIVATE_FILE, "create").close();
+    } catch (error) {
+      if (!isSystemError(error, "Busy")) throw error;
+      return await rewriteTokenFile(path, change);
+    }
+  }
   const permissions = {
     uid: oldInfo.uid,
     gid: oldInfo.gid,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
-import { ollie } from "../../../support/ollie.ts";
+import { ollie, succeed } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -69,16 +69,10 @@ Deno.test("ollie token keeps plain tokens, comments and the mode of a file, but 
 Deno.test("a file has all tokens that several processes add at once", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(file, "plain alice all\n");
-  const names = ["b", "c", "d", "e"];
-  const results = await Promise.all(names.map((name) => ollie(["token", "add", file, name, "--all"])));
-  const added = names.filter((_, i) => results[i].code === 0);
-  assert(added.length > 0);
+  const names = [..."abcdefghijklmnopqrst"];
+  await Promise.all(names.map((name) => succeed("token", "add", file, name, "--all")));
   const { stdout } = await ollie(["token", "list", file]);
-  assert.deepEqual(stdout.trim().split("\n").map((line) => line.split("\t")[1]).sort(), ["alice", ...added]);
-  for (const { code, stderr } of results) {
-    if (code !== 0) assert.equal(stderr, `ollie token: cannot change ${file}: another process is using it\n`);
-  }
+  assert.deepEqual(stdout.trim().split("\n").map((line) => line.split("\t")[1]).sort(), names);
 });
 
 Deno.test("ollie token reports a wrong command line, and changes nothing", async () => {
