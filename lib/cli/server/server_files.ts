@@ -97,6 +97,8 @@ export class ServerFileReader {
   readonly #flags: FileFlags;
   /** The paths are absolute, since the sandboxed thread could move the process into its bus with `Deno.chdir`. */
   readonly #files = new Map<FileFlag, { readonly path: string; text?: string; isPipe?: boolean }>();
+  /** The version of the token file at the last {@linkcode readTokensIfChanged}. */
+  #tokensVersion: string | undefined;
 
   constructor(commandName: string, flags: FileFlags) {
     this.#commandName = commandName;
@@ -119,6 +121,8 @@ export class ServerFileReader {
    * @throws {CommandError} If a file cannot be read the first time, or the process has too many open files.
    */
   async read(): Promise<ServerFiles> {
+    // SIGHUP also covers a change that the version does not show.
+    this.#tokensVersion = undefined;
     const flags = this.#flags;
     const [cert, key] = [await this.#readFile("cert"), await this.#readFile("key")];
     return {
@@ -132,6 +136,17 @@ export class ServerFileReader {
         claim: flags["jwt-claim"] ?? "ollie",
       },
     };
+  }
+
+  /** Returns the text of `--tokens`, which is empty if it cannot be read; `undefined` if it is as at the last call. */
+  async readTokensIfChanged(): Promise<string | undefined> {
+    const file = this.#files.get("tokens");
+    if (file === undefined || file.isPipe) return undefined;
+    const version = readFileVersions([file.path]);
+    if (version === this.#tokensVersion) return undefined;
+    this.#tokensVersion = version;
+    // The next reload reports a failure.
+    return await readOptionFile("--tokens", file.path, { isLossy: true }).catch(() => "");
   }
 
   async #readFile(flag: FileFlag): Promise<OptionFile | undefined> {

@@ -29,3 +29,16 @@ Deno.test("an unchanged line does not keep an earlier token file in memory", asy
   `);
   assert(held < 50e6, `${held} bytes`);
 });
+
+Deno.test("unknown tokens share a read of the file, which admits whole lines and revokes nothing", async () => {
+  let reads = 0;
+  const readTokensIfChanged = () => Promise.resolve(reads++ === 0 ? "2 bob sub=a\n3 cy sub=a" : undefined);
+  const others = { tls: undefined, jwks: undefined, jwtSecret: undefined, jwtClaims: { audience: "", claim: "" } };
+  const verifier = await new TokenLoader("test", { readTokensIfChanged })
+    .load({ ...others, tokens: { file: "tokens", text: "1 ann sub=a\n" } });
+  const findNames = (...tokens: string[]) =>
+    Promise.all(tokens.map(async (token) => (await verifier?.authenticate(token))?.name));
+  assert.deepEqual([await findNames("1"), reads], [["ann"], 0]);
+  assert.deepEqual([await findNames("2", "3", "4"), reads], [["bob", undefined, undefined], 1]);
+  assert.deepEqual([await findNames("1", "2"), reads], [["ann", "bob"], 2]);
+});

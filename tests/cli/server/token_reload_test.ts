@@ -1,6 +1,7 @@
 /** A token of a running hub works only while its line is in the file, whatever else is wrong with that file. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
+import { addToken, revokeTokens } from "../../../lib/servers/auth/token_file.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -72,4 +73,17 @@ Deno.test("a hub keeps the tokens that it has read from a pipe", async () => {
   const url = await running.listening();
   await reload(running);
   assert.deepEqual(await fetchStatuses(url, "a"), [200]);
+});
+
+Deno.test("a new token works at once, and ends even if it is revoked before a reload has seen it", async () => {
+  await using hub = await startHub("a ann all\n");
+  assert.deepEqual(await fetchStatuses(hub.url, "wrong"), [401]);
+  const token = await addToken(hub.file, "bob", ["all"]);
+  assert.deepEqual(await fetchStatuses(hub.url, "wrong", token, "a"), [401, 200, 200]);
+  const stream = await fetch(`${hub.url}/sub/news`, { headers: { authorization: `Bearer ${token}` } });
+  assert.equal(stream.status, 200);
+  await revokeTokens(hub.file, "bob");
+  await reload(hub.running);
+  assert.match(await stream.text(), /not valid any more/);
+  assert.deepEqual(await fetchStatuses(hub.url, token), [401]);
 });
