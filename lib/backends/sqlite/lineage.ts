@@ -58,6 +58,14 @@ export function writeLineage(sql: Sqlite, inodes: Inodes): void {
   sql.run("INSERT OR REPLACE INTO stamp VALUES (1, ?)", JSON.stringify(record));
 }
 
+/** The statement that marks a copy as a backup. The first commit to the copy replaces the mark. */
+export const MARK_BACKUP = "UPDATE stamp SET json = json_set(json, '$.file', 'backup')";
+
+/** Whether a database has the mark of {@linkcode MARK_BACKUP}. */
+export function hasBackupMark(sql: Sqlite): boolean {
+  return sql.get("SELECT 1 FROM stamp WHERE json ->> 'file' = 'backup'") !== undefined;
+}
+
 /**
  * The descriptors of database files. Each stays open, for the next connection, until {@linkcode runIfUnused} shows that
  * closing it releases no lock.

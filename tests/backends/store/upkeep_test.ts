@@ -1,11 +1,13 @@
 /** A bus publishes its due events and removes its expired ones while it has a subscriber, a server or retention. */
 import assert from "node:assert/strict";
 import { openRawBus, type RawBus, type RawBusOptions } from "../../../lib/backends/mod.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { realTime } from "../../../lib/platform/time/clock.ts";
 import { Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import { dumpRows } from "../../support/damage.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { storedTexts } from "../../support/reading.ts";
@@ -152,3 +154,54 @@ Deno.test("the client of a server ignores retention with a warning, and refuses 
     await assert.rejects(bus.prune({ keep: 1 }), { code: "unsupported" });
   }
 });
+
+/** Backs up a neglected SQLite bus, and returns the address of the copy. */
+async function backUpNeglected(directory: string): Promise<string> {
+  await neglect(`sqlite:${directory}/bus.db`);
+  await using bus = await openRawBus(`sqlite:${directory}/bus.db`);
+  await bus.backup(`${directory}/backup.db`);
+  return `sqlite:${directory}/backup.db`;
+}
+
+Deno.test("a subscriber leaves a backup as it is, so that the next backup replaces it", async () => {
+  using directory = temporaryDirectory();
+  const address = await backUpNeglected(directory.path);
+  const rows = dumpRows(`${directory.path}/backup.db`);
+  {
+    await using copy = await openOverdue(address);
+    await using subscription = copy.subscribe("other");
+    await subscription.ready;
+    // The upkeep has no result to wait for. Elsewhere it takes a few milliseconds.
+    await sleep(200);
+  }
+  assert.deepEqual(dumpRows(`${directory.path}/backup.db`), rows);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
+  await bus.backup(`${directory.path}/backup.db`);
+});
+
+for (const [user, start] of Object.entries(USERS).filter(([user]) => user !== "a subscriber")) {
+  Deno.test(`a restored bus does its upkeep once it has ${user}`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openOverdue(await backUpNeglected(directory.path), { log: assert.fail });
+    await using _ = await start(bus);
+    await until("no delayed event", async () => (await bus.later?.list())?.length === 0);
+  });
+}
+
+Deno.test("a restored bus does its upkeep once it has retention", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(await backUpNeglected(directory.path), { retention: { keep: 10 } });
+  await awaitUpkeep(bus);
+});
+
+for (const command of ["pub -d x BUS other", "tick BUS"]) {
+  Deno.test(`the subscriber of a restored bus receives its due event after ollie ${command}`, async () => {
+    using directory = temporaryDirectory();
+    const address = await backUpNeglected(directory.path);
+    await using bus = await openRawBus(address);
+    await using events = bus.subscribe("due");
+    await events.ready;
+    assert.equal((await ollie(command.split(" ").map((word) => word === "BUS" ? address : word))).code, 0);
+    assert.equal((await events.next()).value?.topic, "due");
+  });
+}

@@ -22,16 +22,12 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
   const sync = checkSyncConflicts(file, `${getLastName(file)}*`);
   try {
     await using connection = await DatabaseConnection.open(path, "maintenance");
-    const { table, writeError } = connection;
+    const { table } = connection;
     const { walBytes } = connection.checkFiles();
     checkIntegrity(connection);
-    const lockError = writeError ??
-      await connection.append(() => {}).then(() => undefined, (error: unknown) => error);
     return [
       ok("database", `it is sound, and has ${table.readTotals().events} events in format ${FORMAT}`),
-      lockError === undefined
-        ? ok("publish", "you can publish")
-        : toFinding("publish", lockError, writeError ? "note" : "problem"),
+      await checkPublishing(connection),
       walBytes <= 2 * MAX_KEPT_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
@@ -42,6 +38,17 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
   } catch (error) {
     return [toFinding("database", error), sync, checkSpace(space)].filter((finding) => finding !== undefined);
   }
+}
+
+async function checkPublishing(connection: DatabaseConnection): Promise<Finding> {
+  if (connection.writeError !== undefined) return toFinding("publish", connection.writeError, "note");
+  if (connection.isBackup) {
+    return ok("publish", "it is a backup, whose schedules wait for a publisher, a worker, a server or ollie tick");
+  }
+  return await connection.append(() => {}).then(
+    () => ok("publish", "you can publish"),
+    (error: unknown) => toFinding("publish", error),
+  );
 }
 
 function checkIntegrity(connection: DatabaseConnection): void {
