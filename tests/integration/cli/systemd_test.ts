@@ -40,8 +40,12 @@ function startUnit(unit: string, root: string, options: readonly string[]): Runn
   directories("Runtime", "/run");
   const [program, ...words] = settings["ExecStart"].replaceAll("%i", "shop").split(" ");
   assert.equal(program, "/usr/local/bin/ollie");
-  const variables: Record<string, readonly string[]> = { $OPTIONS: options, $RETENTION: [] };
-  const args = words.flatMap((word) => variables[word] ?? word.replace(/(?=\/(run|var\/lib)\/ollie)/, root));
+  const variables: Record<string, readonly string[]> = {
+    $OPTIONS: options,
+    $RETENTION: [],
+    "${OLLIE_BUS}": [`${root}/var/lib/ollie/shop`],
+  };
+  const args = words.flatMap((word) => variables[word] ?? word.replace(/(?=\/run\/ollie)/, root));
   return new Running([
     ...["sh", "-c", `umask ${settings["UMask"]} && exec "$@"`, "-"],
     ...[...UNPRIVILEGED, ...OLLIE, ...args],
@@ -101,6 +105,7 @@ Deno.test("the units serve the bus to its group, as files that the group may rea
   const socket = `${root}/run/ollie/shop/9p`;
   assert.equal(await server.listening(), `unix:${socket}`);
   assert.equal(readMode(socket), "660");
+  assert.deepEqual(["events", "tmp"].map((part) => readMode(`${root}/var/lib/ollie/shop/${part}`)), ["2770", "2770"]);
 
   await using sub = await Running.sub("-m", "-f", "text", `unix:${socket}`);
   const published = await fetch(`${url}/pub/color`, { method: "POST", body: "red" });

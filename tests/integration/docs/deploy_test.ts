@@ -94,4 +94,13 @@ chmod 755 /etc/ollie/home.handlers/slow; ollie pub -d '' ${BUS} slow`);
     assert.equal(await run(`ollie jobs logs -g slow ${BUS}`), "begun\nfinished");
     assert.equal(await run("systemctl show --value --property Result ollie-work@home"), "success");
   });
+
+  await test.step("after the switch to SQLite, all units use that bus, and the directory refuses events", async () => {
+    await run(EXAMPLES.find(({ code }) => code.includes("ollie move"))?.code ?? assert.fail());
+    const database = `sqlite:${BUS}/bus.db`;
+    assert.match(await run(`! ollie pub -d lost ${BUS} alert.door 2>&1`), new RegExp(`has moved to ${database}`));
+    await run("ollie pub -d third ws://127.0.0.1:8081 alert.roof; ollie pub -d '' ws://127.0.0.1:8081 backup");
+    await awaitOutput(`ollie jobs list -g alert --json ${database} | jq -r .state | uniq`, "done");
+    await awaitOutput("ollie events -e alert.roof sqlite:/var/backups/ollie/home.db", "third");
+  });
 });

@@ -139,7 +139,11 @@ export class SharedDatabase implements AsyncDisposable {
       if (this.isOnNetwork) {
         throw Object.assign(new Error(describeNetworkFileSystem(this.bus.name)), { code: "unsupported" });
       }
-      if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part); }
+      if (create) {
+        for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part);
+        // A script that publishes to a new server's or worker's bus needs it. They may lack the right, and do without.
+        tryOrUndefined(() => ensureSubdirectory(this.bus.path, "tmp"));
+      }
       using resources = new DisposableStack();
       const database = resources.use(await retryWhileInUse(() => DirectoryDatabase.open(this.bus, create, this.#log)));
       // A move sets its fence, and then waits for the open connections. This one may have come too late for that.
