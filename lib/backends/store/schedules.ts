@@ -92,6 +92,8 @@ export interface ScheduleHost {
   open(): Promise<Sqlite | undefined>;
   /** Returns the database, ready for publishing; `undefined` if another process has to do that. */
   openForScheduler(): Promise<Sqlite | undefined>;
+  /** Puts a restored backup to use, so that its subscribers publish the due events from now on. */
+  activateBackup?(): Promise<void>;
   /** Throws if an event has left its schedule, but is not among the stored events yet. */
   checkPublished?(): void;
   /** Runs a change that needs no further space, in a transaction. */
@@ -183,6 +185,7 @@ export class Schedules implements DelayedEvents {
     // Schedules go on falling due while it publishes. To follow the clock, it might never end.
     const dueBy = this.#host.clock();
     await this.#use("publish", async (sql) => {
+      await this.#host.activateBackup?.();
       await this.#host.openForScheduler();
       while (await this.#publishBatch(sql, unreadable, dueBy, ids));
       this.#host.checkPublished?.();

@@ -12,6 +12,7 @@ import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { storedTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** The reasons for upkeep, apart from retention. */
@@ -205,3 +206,14 @@ for (const command of ["pub -d x BUS other", "tick BUS"]) {
     assert.equal((await events.next()).value?.topic, "due");
   });
 }
+
+Deno.test("ollie tick puts a restored bus to use, even if no event is due", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
+  await bus.publish("later", "", { due: "2200-01-01T00:00:00Z" });
+  await bus.backup(`${directory.path}/backup.db`);
+  const run = async (command: string) => (await callOllie([command, `sqlite:${directory.path}/backup.db`])).stdout;
+  assert.match(await run("doctor"), /it is a backup, whose schedules wait/);
+  await run("tick");
+  assert.match(await run("doctor"), /you can publish/);
+});
