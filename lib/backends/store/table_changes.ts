@@ -11,7 +11,9 @@ import { runToEnd } from "../../platform/async/steps.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { redactId, redactTopic } from "./erased_topics.ts";
 import {
+  COLUMNS,
   EventTable,
   formatList,
   isKeyAfter,
@@ -209,10 +211,37 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
     const unused = "SELECT value FROM json_each(?1) WHERE value NOT IN (SELECT topic FROM log WHERE seq > ?2)";
     this.database.run(`DELETE FROM topics WHERE id IN (${unused})`, formatList(ids), upTo);
     this.database.run(`UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${unused})`, formatList(ids), upTo);
-    const merged = "FROM log INDEXED BY tombstones WHERE topic = 0 AND removed > 0";
-    this.database.run(`UPDATE log SET removed = (SELECT max(removed) ${merged}) WHERE seq IN (SELECT seq ${merged})`);
-    this.database.run(`DELETE ${merged} AND seq < (SELECT max(seq) ${merged}) AND key < (SELECT max(key) ${merged})`);
+    this.#mergeTombstones();
     this.#writeCache = undefined;
+  }
+
+  /**
+   * Takes the ids of erased topics out of some tombstones (invariant 5). Their topics are then unused.
+   *
+   * @param seqs the numbers of the tombstones, in ascending order
+   */
+  redactTombstones(seqs: readonly number[]): void {
+    // Any row may count as late. Of two tombstones that get the same key, the later one stands for both.
+    const update = "UPDATE OR REPLACE log SET topic = 0, metadata = ?, key = ?, late = true WHERE seq = ?";
+    for (const row of this.readRows(`SELECT ${COLUMNS} FROM ${selectListedRows("?")}`, formatList(seqs))) {
+      const erasedTopic = row.topic === undefined ? row.erasedTopic : redactTopic(row.topic);
+      this.database.run(update, erasedTopic ?? null, this.ids.toKey(redactId(row.id)), row.seq);
+    }
+    this.#mergeTombstones();
+    this.#writeCache = undefined;
+  }
+
+  /** Keeps the last tombstone by number and the last by date, of all topics and of each redacted name. */
+  #mergeTombstones(): void {
+    const rows = this.database.allArrays<[seq: number, isKept: number, removed: number, lastRemoved: number]>(
+      `SELECT seq, seq IN (max(seq) OVER own, first_value(seq) OVER (own ORDER BY key DESC, seq DESC)), removed,
+         max(removed) OVER own
+       FROM log INDEXED BY tombstones WHERE topic = 0 AND removed > 0 WINDOW own AS (PARTITION BY metadata) ORDER BY 2`,
+    );
+    for (const [seq, isKept, removed, lastRemoved] of rows) {
+      if (!isKept) this.database.run("DELETE FROM log WHERE seq = ?", seq);
+      else if (removed < lastRemoved) this.database.run("UPDATE log SET removed = ? WHERE seq = ?", lastRemoved, seq);
+    }
   }
 
   override readEnd(): TableEnd {

@@ -1,7 +1,8 @@
 /**
  * The file `DIR/pruned`, which names the last event of each topic to have arrived among those that prune has removed.
  * An index that has never indexed that event may have missed others of the topic, too. This lets readers without the
- * shared index detect gaps. The topics that were pruned longest ago share one record, which stands for all topics.
+ * shared index detect gaps. The topics that were pruned longest ago share one record with the erased ones, which
+ * stands for all topics.
  *
  * The order of arrival is not known exactly: a listing orders files by date, and a clock can be set back. So a record
  * names two events, the last by sequence number and the last by the time of its rename. Usually they are the same.
@@ -15,8 +16,10 @@ import {
   inheritPermissions,
   removeQuietly,
   syncPath,
+  writeFileAtomically,
 } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { redactErasedId } from "../../store/erased_topics.ts";
 import { isEventName, parseNameTopic } from "../../store/event_name.ts";
 import type { EventTable } from "../../store/event_table.ts";
 import { ensureSubdirectory, statForUsers } from "../layout.ts";
@@ -94,25 +97,35 @@ function createRecord(removals: readonly Removal[], isMerged: boolean): LastPrun
   return { isMerged, byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
 }
 
-/** Returns the records after some removals. */
-function mergeRecords(before: readonly LastPruned[], removals: readonly Removal[], index: EventTable): LastPruned[] {
+/**
+ * Returns the records after some removals.
+ *
+ * @param erasedTopics the topics that lose their own records
+ */
+function mergeRecords(
+  before: readonly LastPruned[],
+  removals: readonly Removal[],
+  index: EventTable | undefined,
+  erasedTopics: readonly string[] = [],
+): LastPruned[] {
   const records = new Map(before.map((record) => [findTopic(record), record]));
   const takeRecord = (topic: string | undefined): Removal[] => {
     const old = records.get(topic);
     if (old === undefined) return [];
     records.delete(topic);
-    const byNumber = { name: old.byNumber, seq: index.findSeq(old.byNumber) ?? 0, time: 0 };
+    const byNumber = { name: old.byNumber, seq: index?.findSeq(old.byNumber) ?? 0, time: 0 };
     // A time in the future would hide all later removals.
     if (old.time > Date.now()) return [byNumber];
-    const seq = old.byTime === old.byNumber ? byNumber.seq : index.findSeq(old.byTime) ?? 0;
+    const seq = old.byTime === old.byNumber ? byNumber.seq : index?.findSeq(old.byTime) ?? 0;
     return [byNumber, { name: old.byTime, seq, time: old.time }];
   };
   for (const [topic, topicRemovals] of Map.groupBy(removals, ({ name }) => parseNameTopic(name))) {
     records.set(topic, createRecord([...topicRemovals, ...takeRecord(topic)], false));
   }
   const oldestTopics = [...records.keys()].filter((topic) => topic !== undefined).slice(0, -MAX_TOPICS);
-  if (oldestTopics.length > 0) {
-    records.set(undefined, createRecord([undefined, ...oldestTopics].flatMap(takeRecord), true));
+  const mergedTopics = [...oldestTopics, ...erasedTopics];
+  if (mergedTopics.length > 0) {
+    records.set(undefined, createRecord([undefined, ...mergedTopics].flatMap(takeRecord), true));
   }
   return [...records.values()];
 }
@@ -138,4 +151,16 @@ export async function recordPruned(busPath: string, removals: readonly Removal[]
     throw error;
   }
   await syncPath(busPath);
+}
+
+/** Takes the ids of erased topics out of the file. It blocks while it syncs. */
+export function redactPrunedFile(busPath: string, isErased: (topic: string) => boolean, index?: EventTable): void {
+  const redact = (name: string) => redactErasedId(name, isErased);
+  const before = parseRecords(readPrunedFile(busPath));
+  const erased = before.filter(({ byNumber, byTime }) => redact(byNumber) !== byNumber || redact(byTime) !== byTime);
+  if (erased.length === 0) return;
+  const records = mergeRecords(before, [], index, erased.flatMap((record) => findTopic(record) ?? []))
+    .map((record) => ({ ...record, byNumber: redact(record.byNumber), byTime: redact(record.byTime) }));
+  const permissions = inheritPermissions(statForUsers(busPath), "file");
+  writeFileAtomically(`${busPath}/pruned`, `${JSON.stringify(records)}\n`, permissions, "replace").close();
 }

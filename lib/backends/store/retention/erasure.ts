@@ -1,5 +1,5 @@
 /**
- * Overwrites the stale copies of deleted rows.
+ * Overwrites what deleted events have left in a database: their ids, and the stale copies of their rows.
  *
  * `secure_delete` overwrites a row where it is deleted. But when SQLite balances its pages, it can leave a copy of a row
  * in the unused part of the page that the row has left. `VACUUM` would drop these copies, but it locks publishers out
@@ -24,7 +24,31 @@ const ROW_SIZES = {
   schedules: "length(payload)",
   outbox: "length(payload)",
   batches: "length(text)",
+  producers: "length(progress)",
+  staged: "length(files)",
+  lanes: "length(lane)",
   jobs: "(SELECT sum(length(text)) FROM attempts WHERE job = jobs.number)",
+} as const;
+
+/** The tables of small rows that can have the names of erased topics, each with the order of those names. */
+const NAME_ORDERS = {
+  topics: "name",
+  pruned: "name",
+  keys: "topic, name",
+  origins: "time, topic, original, id",
+  forgotten: "id, name",
+  batch_events: "batch, id",
+} as const;
+
+/** Number of their rows that one transaction rewrites. Each page of a smaller table is freed, also of its indexes. */
+const NAMES_PER_BATCH = 16_384;
+
+/** The tables with JSON that can have the ids of events, each with its key and that column. */
+const JSON_COLUMNS = {
+  producers: ["id", "progress"],
+  staged: ["id", "files"],
+  groups: ["name", "definition"],
+  outbox: ["id", "payload"],
 } as const;
 
 /** The first and the last rowid of some rows. */
@@ -57,6 +81,28 @@ export function* rewriteRows(
     // The deletion of a job would take its attempts along.
     yield () => sql.exec(table === "jobs" ? formatRewrite("attempts", `job ${batch}`, rewrite) : rewrite);
     next = batchEnd + 1;
+  }
+}
+
+/** Rewrites a table of names as {@linkcode rewriteRows} does. */
+export function* rewriteNames(sql: Sqlite, table: keyof typeof NAME_ORDERS): Generator<() => void> {
+  const key = NAME_ORDERS[table];
+  const count = sql.getNumber(`SELECT count(*) AS number FROM ${table}`) ?? 0;
+  for (let offset = 0; offset < count; offset += NAMES_PER_BATCH) {
+    const batch = `SELECT ${key} FROM ${table} ORDER BY ${key} LIMIT ${NAMES_PER_BATCH} OFFSET ${offset}`;
+    yield () => sql.exec(formatRewrite(table, `(${key}) IN (${batch})`));
+  }
+}
+
+/** Replaces the ids of events in the JSON of a table, also where they end a key. Call it in a transaction. */
+export function redactJson(sql: Sqlite, table: keyof typeof JSON_COLUMNS, redact: (id: string) => string): void {
+  const [key, column] = JSON_COLUMNS[table];
+  const revive = (_name: string, value: unknown) => typeof value === "string" ? value.replace(/[^/]+$/, redact) : value;
+  // Only the name of a file has a topic, after an underscore.
+  const select = `SELECT ${key}, ${column} FROM ${table} WHERE instr(${column}, '_') AND json_valid(${column})`;
+  for (const [id, json] of sql.allArrays<[string | number, string]>(select)) {
+    const redacted = JSON.stringify(JSON.parse(json, revive));
+    if (redacted !== json) sql.run(`UPDATE ${table} SET ${column} = ? WHERE ${key} = ?`, redacted, id);
   }
 }
 

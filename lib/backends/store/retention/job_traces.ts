@@ -1,29 +1,30 @@
 /**
- * Finds the bytes that the jobs of erased events have left: their output and the reasons of their failures. These are in
- * the tables of the work groups, and in two kinds of events: replies and announcements.
+ * Finds the bytes that the jobs of erased events have left: their output, the reasons of their failures, and the ids of
+ * their topics. These are in the tables of the work groups, and in two kinds of events: replies and announcements.
  *
  * @module
  */
 import { findExclusiveReplyTopic } from "../../../core/bus/request.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
-import { decodeTopic, REPLY_PREFIX } from "../../../core/event/topic.ts";
+import { decodeTopic, encodeTopic, REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { ANNOUNCEMENT_PREFIX, isAnnouncement } from "../../../core/work/announcements.ts";
 import type { Steps } from "../../../platform/async/steps.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { redactErasedId, redactId, redactTopic } from "../erased_topics.ts";
 import { type EventTable, MAX_SEQ, type Row } from "../event_table.ts";
 import { searchPage } from "../table_pages.ts";
 import { eraseBatchOutput } from "../work/batch_outputs.ts";
-import { ALL_ROWS, rewriteRows } from "./erasure.ts";
+import { ALL_ROWS, redactJson, rewriteNames, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 
-/** A page of jobs, each with whether it has anything to erase. */
+/** A page of jobs, each with whether it has output or a reason. */
 const SELECT_JOBS = `SELECT number, id, topic, worker NOT NULL,
     reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
   FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
 
-const FIND_NEXT_BATCH = "SELECT number FROM batches WHERE number > ? AND text != '' ORDER BY number LIMIT 1";
+const FIND_NEXT_BATCH = "SELECT min(batch) AS number FROM batch_events WHERE batch > ?";
 
 type ListedJob = [number: number, id: string, topic: string, isRunning: number, hasTraces: number];
 
@@ -51,7 +52,7 @@ export class JobTraces {
   }
 
   /**
-   * Finds the replies to erased requests, and the announcements that quote why a job of an erased event has failed.
+   * Finds the replies to erased requests, and the announcements with an erased id, or with why such a job has failed.
    *
    * @param load returns the event of a row; `undefined` if it is gone
    */
@@ -77,12 +78,13 @@ export class JobTraces {
   #quotesErasedJob(announcement = ""): boolean {
     // Any publisher can use such a topic.
     const { id, topic, reason } = tryOrUndefined(() => JSON.parse(announcement)) ?? {};
-    return reason !== undefined && typeof topic === "string" && (this.erases(topic) || this.#announcements.has(id));
+    if (typeof topic !== "string" || !(this.erases(topic) || this.#announcements.has(id))) return false;
+    return reason !== undefined || redactTopic(topic) !== topic;
   }
 
   /**
-   * Erases the output and the reasons of the jobs whose events are gone. Yields the changes, each of which needs its own
-   * transaction.
+   * Erases the output, the reasons and the ids of the jobs whose events are gone. Yields the changes, each of which
+   * needs its own transaction.
    *
    * @param sql the database of the work groups
    * @throws {Error} At the end, if such a job is still running, and so may print more.
@@ -93,23 +95,33 @@ export class JobTraces {
     let runningId: string | undefined;
     for (let page: ListedJob[] = []; (page = sql.allArrays(SELECT_JOBS, page.at(-1)?.[0] ?? 0)).length > 0;) {
       const jobs = page.filter(([, id, topic, isRunning, hasTraces]) =>
-        (isRunning || hasTraces) && isAffected(decodeTopic(topic)) && !isStored(id)
+        (isRunning || hasTraces || topic.includes(":")) && isAffected(decodeTopic(topic)) && !isStored(id)
       );
       runningId ??= jobs.find(([, , , isRunning]) => isRunning)?.[1];
-      yield () => jobs.forEach(([number]) => clearJob(sql, number));
+      yield () => jobs.forEach((job) => clearJob(sql, job));
     }
     for (let batch: number | undefined = 0; (batch = sql.getNumber(FIND_NEXT_BATCH, batch)) !== undefined;) {
       const number = batch;
       const events = sql.allArrays<[string, string]>("SELECT id, topic FROM batch_events WHERE batch = ?", number);
-      const isErased = events.some(([id, topic]) => isAffected(decodeTopic(topic)) && !isStored(id));
-      yield () => isErased && eraseBatchOutput(sql, number);
+      const erased = events.filter(([id, topic]) => isAffected(decodeTopic(topic)) && !isStored(id));
+      yield () => {
+        if (erased.length > 0) eraseBatchOutput(sql, number);
+        // The next erasure needs these rows for what a running batch still prints.
+        if (runningId !== undefined) return;
+        for (const [id] of erased) sql.run("DELETE FROM batch_events WHERE batch = ? AND id = ?", number, id);
+      };
     }
     yield () => {
+      const update =
+        "UPDATE outbox SET payload = json_set(json_remove(payload, '$.reason'), '$.topic', ?) WHERE id = ?";
       for (const [id, payload] of sql.allArrays<[string, string]>("SELECT id, payload FROM outbox")) {
-        if (!this.#quotesErasedJob(payload)) continue;
-        sql.run("UPDATE outbox SET payload = json_remove(payload, '$.reason') WHERE id = ?", id);
+        if (this.#quotesErasedJob(payload)) sql.run(update, redactTopic(JSON.parse(payload).topic), id);
       }
+      const redact = (id: string) => isStored(id) ? id : redactErasedId(id, (topic) => this.erases(topic));
+      for (const table of ["outbox", "groups"] as const) redactJson(sql, table, redact);
     };
+    for (const table of ["forgotten", "batch_events"] as const) yield* rewriteNames(sql, table);
+    yield* rewriteRows(sql, "lanes", ALL_ROWS);
     yield* rewriteRows(sql, "jobs", ALL_ROWS);
     yield* rewriteRows(sql, "batches", ALL_ROWS);
     yield* rewriteRows(sql, "outbox", ALL_ROWS);
@@ -120,7 +132,17 @@ export class JobTraces {
   }
 }
 
-function clearJob(sql: Sqlite, number: number): void {
+function clearJob(sql: Sqlite, [number, id, topic]: ListedJob): void {
   sql.run("UPDATE jobs SET reason = '' WHERE number = ?", number);
   sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
+  const [[replacement] = []] = sql.allArrays<[string | null]>("SELECT replacement FROM jobs WHERE number = ?", number);
+  // An unfinished job needs its topic for its lane. Of two jobs that get the same id, one stays in the history.
+  sql.run(
+    `UPDATE OR REPLACE jobs SET id = ?, topic = ?, replacement = ?
+     WHERE number = ? AND state IN ('done', 'dead', 'cancelled', 'expired')`,
+    redactId(id),
+    encodeTopic(redactTopic(decodeTopic(topic))),
+    replacement ? redactId(replacement) : null,
+    number,
+  );
 }
