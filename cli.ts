@@ -93,7 +93,7 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/prune.ts"),
   },
   backup: {
-    summary: "back up a SQLite bus, also while it is in use",
+    summary: "back up a bus, also while it is in use",
     load: () => importPath("./lib/cli/commands/backup.ts"),
   },
   token: {

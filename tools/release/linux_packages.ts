@@ -1,6 +1,6 @@
 /**
- * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions, the units
- * for systemd and `backup-bus`.
+ * Builds the `.deb` and the `.rpm` for each CPU. They contain the executable, the manual page, completions, and the
+ * units for systemd.
  *
  * Reads the archives in dist/release, and writes the packages beside them:
  *
@@ -37,7 +37,6 @@ const SYSTEMD_UNITS = [
 /** The destinations of the files in an archive. */
 const INSTALLED_FILES = [
   { src: "ollie", dst: "/usr/bin/ollie" },
-  { src: "docs/operations/backup-bus", dst: "/usr/bin/backup-bus" },
   { src: "ollie.1", dst: "/usr/share/man/man1/ollie.1" },
   { src: "completions/ollie.bash", dst: "/usr/share/bash-completion/completions/ollie" },
   { src: "completions/ollie.fish", dst: "/usr/share/fish/vendor_completions.d/ollie.fish" },

@@ -13,7 +13,7 @@ import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
-import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { isCorrupt, runIfUnused, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 
 /** File name suffixes of a database, its write-ahead log and its shared memory. */
 export const DATABASE_SUFFIXES = ["", "-wal", "-shm"] as const;
@@ -78,6 +78,17 @@ export function claimDatabase(path: string): boolean {
   // On a full or read-only disk, the next opening tries again.
   tryOrUndefined(() => writeFileAtomically(`${directory}/origin`, origin, permissions, "replace").close());
   return true;
+}
+
+/** Whether no process has a database open. One that is missing, damaged or another bus's counts as unused. */
+export function isDatabaseUnused(path: string): boolean {
+  if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return true;
+  try {
+    return runIfUnused(path, () => true) ?? false;
+  } catch (error) {
+    if (isCorrupt(error)) return true;
+    throw error;
+  }
 }
 
 /**

@@ -11,7 +11,7 @@ import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { hasModeBit, inheritPermissions, probeUserId, writeFileAtomically } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
-import { isCorrupt, runIfUnused, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { isEventName } from "../store/event_name.ts";
 import { LEDGER_SCHEMA } from "../store/ledger.ts";
 import { awaitUnused, lockAgainstMoves } from "../store/move/exclusion.ts";
@@ -21,7 +21,7 @@ import type { SourceStore } from "../store/move/source.ts";
 import { Producers } from "../store/producers.ts";
 import { SESSION_SCHEMA } from "../store/session_tables.ts";
 import { JOB_SCHEMA } from "../store/work/job_tables.ts";
-import { checkDatabaseFiles, claimDatabase } from "./database_file.ts";
+import { isDatabaseUnused } from "./database_file.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import { SHARED_INDEX_FILE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
@@ -128,7 +128,7 @@ export class DirectoryOrigin implements MoveOrigin {
   }
 
   #awaitUnused(): Promise<void> {
-    return awaitUnused({ name: this.name, paths: this.#databasePaths, isUnused });
+    return awaitUnused({ name: this.name, paths: this.#databasePaths, isUnused: isDatabaseUnused });
   }
 
   /** Publishes the files in `tmp/` that the ledger has accepted. Otherwise their keys would stand for no event. */
@@ -164,17 +164,6 @@ function createOwnerCheck(busPath: string): (file: FileInfo) => void {
     if (uid === 0 || file.uid === uid || hasModeBit(file, file.gid === gid ? 0o044 : 0o004)) return;
     throw new Error("the owner of the bus may not read it");
   };
-}
-
-/** Whether no process has a database open. One that is missing, damaged or another bus's counts as unused. */
-function isUnused(path: string): boolean {
-  if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return true;
-  try {
-    return runIfUnused(path, () => true) ?? false;
-  } catch (error) {
-    if (isCorrupt(error)) return true;
-    throw error;
-  }
 }
 
 /** Returns the tables of a directory that has never had a group, a key or a schedule. */

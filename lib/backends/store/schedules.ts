@@ -92,8 +92,8 @@ export interface ScheduleHost {
   open(): Promise<Sqlite | undefined>;
   /** Returns the database, ready for publishing; `undefined` if another process has to do that. */
   openForScheduler(): Promise<Sqlite | undefined>;
-  /** Puts a restored backup to use, so that its subscribers publish the due events from now on. */
-  activateBackup?(): Promise<void>;
+  /** Ends the mark of a restored backup, so that subscribers publish its due events. Returns whether there was one. */
+  activateBackup?(): Promise<boolean>;
   /** Throws if an event has left its schedule, but is not among the stored events yet. */
   checkPublished?(): void;
   /** Runs a change that needs no further space, in a transaction. */
@@ -184,14 +184,20 @@ export class Schedules implements DelayedEvents {
     const unreadable = new Map<string, BusError>();
     // Schedules go on falling due while it publishes. To follow the clock, it might never end.
     const dueBy = this.#host.clock();
+    await this.activateBackup();
     await this.#use("publish", async (sql) => {
-      await this.#host.activateBackup?.();
       await this.#host.openForScheduler();
       while (await this.#publishBatch(sql, unreadable, dueBy, ids));
       this.#host.checkPublished?.();
     });
     for (const error of unreadable.values()) throw error;
     return ids;
+  }
+
+  /** Puts a restored backup to use, as a server, retention and `ollie tick` do. Its first write would, too. */
+  async activateBackup(): Promise<void> {
+    // The use of the bus reports a failure.
+    if (await this.#host.activateBackup?.().catch(() => false)) this.wake();
   }
 
   async #use<Result>(verb: string, use: (sql: Sqlite) => Result | Promise<Result>): Promise<Result | undefined> {

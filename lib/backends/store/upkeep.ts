@@ -80,6 +80,7 @@ export class StoreUpkeep implements Upkeep {
 
   addServer(getPosition?: () => Position | undefined): Disposable {
     this.#serving ??= new AbortController();
+    this.#tasks = Promise.all([this.#tasks, this.#host.schedules?.activateBackup()]).then(() => {});
     return this.#add(this.#servers, { getPosition });
   }
 
@@ -128,6 +129,7 @@ export class StoreUpkeep implements Upkeep {
   async #startRetention(): Promise<void> {
     const { RetentionLoop } = await import("./retention/retention.ts");
     const target = await this.#host.loadTarget();
+    if (this.#policy !== undefined) await this.#host.schedules?.activateBackup();
     if (this.#policy === undefined) return await target.close();
     this.#retention = new RetentionLoop(target, {
       policy: this.#policy,

@@ -1,14 +1,16 @@
 /**
- * `ollie backup`: copies a SQLite bus into a file, also while it is in use.
+ * `ollie backup`: copies a directory or a SQLite bus, also while it is in use.
  *
  * @module
  */
+import { backUpDirectory } from "../../backends/directory/backup/backup.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { backUpDatabase } from "../../backends/sqlite/backup.ts";
 import { DatabaseConnection } from "../../backends/sqlite/connection.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { getParentDirectory } from "../../platform/files/paths.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { inspectPath, resolveParentSegments } from "../../platform/files/trust.ts";
 import { OTHERS_WRITE } from "../../platform/files/writer.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -16,6 +18,8 @@ import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { importSqlite } from "../options/sqlite.ts";
+import { ProgressBar } from "../output/progress.ts";
+import type { WrittenFile } from "../sandbox/confine.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { confineIfExposed, hasExposedFile, listWrittenFiles, sharesWriters } from "../sandbox/written_files.ts";
 
@@ -24,16 +28,19 @@ const options = HELP_OPTION;
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "backup",
-  operands: [{ value: "BUS", backends: ["sqlite"] }, { value: "FILE" }],
-  description: `Copy BUS, a SQLite bus, into FILE, with its events, jobs and schedules, also while it is in use. The
-copy replaces FILE once it is whole and synced, so a failure leaves an earlier backup as it was. To restore the bus,
-stop its programs, move its file away with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
+  operands: [{ value: "BUS", backends: ["directory", "sqlite"] }, { value: "PATH" }],
+  description: `Copy BUS, a directory or a SQLite bus, to PATH, with its events, jobs and schedules, also while it is in
+use. The copy has each event that was acknowledged before the command began. After a failure, an earlier backup still
+has all that it had.
 
-The copy has each event that was acknowledged before the command began, and only you can read it. ollie refuses to
-replace another bus, its backup, or a file with later events than BUS. For other stores, see
-docs/operations/backup-and-upgrade.md.`,
+The backup of a directory is a directory with the same owner and modes. A later run copies only the new files, and
+removes the pruned ones. The backup of a SQLite bus is one file, which only you can read.
+
+ollie refuses to replace another bus, its backup, or a copy with later events than BUS. To restore a bus, and for other
+stores, see docs/operations/backup-and-upgrade.md.`,
   options,
   examples: [
+    ["ollie backup /tmp/a /tmp/a-backup", "back up a directory"],
     ["ollie backup sqlite:bus.db backup.db", "back up a SQLite bus"],
     ["ollie doctor sqlite:backup.db", "check the backup"],
   ],
@@ -43,39 +50,49 @@ docs/operations/backup-and-upgrade.md.`,
 export async function run(args: readonly string[]): Promise<number> {
   const { operands } = parseArgs(options, args);
   checkOperands(operands, 2);
-  if (operands.length < 2 || operands[1] === "") {
-    throw new UsageError("name the bus and the file of its backup: BUS FILE");
-  }
-  const [address, file] = [parseBusOperand(operands[0]), resolveParentSegments(operands[1])];
+  if (operands.length < 2 || operands[1] === "") throw new UsageError("name the bus and its backup: BUS PATH");
+  const [address, target] = [parseBusOperand(operands[0]), resolveParentSegments(operands[1])];
   const backend = findBackend(address);
-  const location = backend.name === "sqlite" ? await backend.locate?.(address) : undefined;
+  const location = await backend.locate?.(address);
   if (location === undefined) {
     const remedy = backend.isClient ? "on the server's machine, name the bus that it serves; " : "";
     throw new UsageError(
-      `cannot back up ${
-        redactSecrets(address)
-      }: it is not sqlite:FILE; ${remedy}for other stores, see docs/operations/backup-and-upgrade.md`,
+      `cannot back up ${redactSecrets(address)}: it is not a directory or a SQLite bus; ` +
+        `${remedy}for other stores, see docs/operations/backup-and-upgrade.md`,
     );
   }
-  if (/^sqlite:|^-$/.test(file)) throw new UsageError(`cannot back up to ${file}: name a file, such as backup.db`);
+  const isDirectory = backend.name === "directory";
+  if (/^(sqlite|dir):|^[a-z][\w+.-]+:\/\/|^-$/i.test(target)) {
+    const example = isDirectory ? "a directory, such as ./backup" : "a file, such as backup.db";
+    throw new UsageError(`cannot back up to ${redactSecrets(target)}: name ${example}`);
+  }
   if (!location.exists()) throw new BusError("not-found", `cannot back up ${address}: there is no such bus`);
 
-  const { path } = location;
   await importSqlite();
-  const files = [...listWrittenFiles(address), { kind: "backup", path: file } as const];
-  if (hasExposedFile(files)) checkWriters(file, path);
+  const written: WrittenFile = isDirectory
+    ? { kind: "directory", path: target, creates: true }
+    : { kind: "backup", path: target };
+  const files = [...listWrittenFiles(address), written];
+  if (hasExposedFile(files)) checkWriters(target, location.path, isDirectory);
   await confineIfExposed(files);
   dropPermissionsExcept("read", "write");
-  await using resources = new AsyncDisposableStack();
-  // A connection that may write enters `FILE-run`, which another user could redirect into the directory of the backup.
-  const connect = async () => resources.use(await DatabaseConnection.open(path, "backup"));
-  await backUpDatabase(address, path, connect, file);
+  if (isDirectory) {
+    using bar = new ProgressBar();
+    await backUpDirectory(new PinnedPath(location.path), target, bar.show.bind(bar));
+  } else {
+    await using resources = new AsyncDisposableStack();
+    // A connection that may write enters `FILE-run`, which another user could redirect into the directory of the backup.
+    const connect = async () => resources.use(await DatabaseConnection.open(location.path, "backup"));
+    await backUpDatabase(address, location.path, connect, target);
+  }
   return 0;
 }
 
 /** Refuses a directory in which another user could swap the unfinished copy, and so get a bus that is not shared. */
-function checkWriters(file: string, busPath: string): void {
-  const { exposedPath } = inspectPath(file);
+function checkWriters(file: string, busPath: string, isDirectory: boolean): void {
+  const { path, exposedPath } = inspectPath(file);
+  // The backup of a directory has the writers of its bus.
+  if (isDirectory && exposedPath === path) return;
   const isPublicBus = ((inspectPath(busPath).info?.mode ?? 0) & OTHERS_WRITE) !== 0;
   if (exposedPath === undefined || isPublicBus || sharesWriters(getParentDirectory(file), busPath)) return;
   throw new CommandError(

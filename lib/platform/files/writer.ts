@@ -134,7 +134,7 @@ function checkOwner(file: FileInfo, { uid, gid }: Permissions): void {
 }
 
 /** Changes permissions. Returns `false` if this user may not, or the file system has none. */
-function tryChangePermissions(change: () => void): boolean {
+export function tryChangePermissions(change: () => void): boolean {
   try {
     change();
     return true;

@@ -116,13 +116,11 @@ test("a backup refuses to replace a file of the bus, a link, or a database with 
 
 Deno.test("other stores reject a backup, and name the guide", async () => {
   using directory = temporaryDirectory();
-  for (const address of ["mem:", directory.path]) {
-    await using bus = await openBus(address);
-    await assert.rejects(bus.backup(`${directory.path}/copy`), {
-      code: "unsupported",
-      message: /backup-and-upgrade\.md/,
-    });
-  }
+  await using bus = await openBus("mem:");
+  await assert.rejects(bus.backup(`${directory.path}/copy`), {
+    code: "unsupported",
+    message: /backup-and-upgrade\.md/,
+  });
 });
 
 Deno.test("the backup of a missing bus does not replace an earlier one", async () => {

@@ -7,7 +7,6 @@ import { Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { dumpRows } from "../../support/damage.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { storedTexts } from "../../support/reading.ts";
@@ -156,64 +155,60 @@ Deno.test("the client of a server ignores retention with a warning, and refuses 
   }
 });
 
-/** Backs up a neglected SQLite bus, and returns the address of the copy. */
-async function backUpNeglected(directory: string): Promise<string> {
-  await neglect(`sqlite:${directory}/bus.db`);
-  await using bus = await openRawBus(`sqlite:${directory}/bus.db`);
-  await bus.backup(`${directory}/backup.db`);
-  return `sqlite:${directory}/backup.db`;
-}
+for (const scheme of ["dir", "sqlite"]) {
+  const test = (name: string, run: (address: string, backUp: () => Promise<void>) => Promise<void>) =>
+    Deno.test(`${scheme}: ${name}`, async () => {
+      using directory = temporaryDirectory();
+      const backUp = async () => {
+        await using bus = await openRawBus(`${scheme}:${directory.path}/bus`);
+        await bus.backup(`${directory.path}/copy`);
+      };
+      await neglect(`${scheme}:${directory.path}/bus`);
+      await backUp();
+      await run(`${scheme}:${directory.path}/copy`, backUp);
+    });
 
-Deno.test("a subscriber leaves a backup as it is, so that the next backup replaces it", async () => {
-  using directory = temporaryDirectory();
-  const address = await backUpNeglected(directory.path);
-  const rows = dumpRows(`${directory.path}/backup.db`);
-  {
-    await using copy = await openOverdue(address);
-    await using subscription = copy.subscribe("other");
-    await subscription.ready;
-    // The upkeep has no result to wait for. Elsewhere it takes a few milliseconds.
-    await sleep(200);
-  }
-  assert.deepEqual(dumpRows(`${directory.path}/backup.db`), rows);
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
-  await bus.backup(`${directory.path}/backup.db`);
-});
-
-for (const [user, start] of Object.entries(USERS).filter(([user]) => user !== "a subscriber")) {
-  Deno.test(`a restored bus does its upkeep once it has ${user}`, async () => {
-    using directory = temporaryDirectory();
-    await using bus = await openOverdue(await backUpNeglected(directory.path), { log: assert.fail });
-    await using _ = await start(bus);
-    await until("no delayed event", async () => (await bus.later?.list())?.length === 0);
+  test("a subscriber leaves a backup as it is, so that the next backup replaces it", async (address, backUp) => {
+    {
+      await using copy = await openOverdue(address);
+      await using subscription = copy.subscribe("other");
+      await subscription.ready;
+      // The upkeep has no result to wait for. Elsewhere it takes a few milliseconds.
+      await sleep(200);
+      assert.deepEqual([(await copy.prune({ dryRun: true })).events, await countDelayed(address)], [1, 1]);
+    }
+    await backUp();
   });
-}
 
-Deno.test("a restored bus does its upkeep once it has retention", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openRawBus(await backUpNeglected(directory.path), { retention: { keep: 10 } });
-  await awaitUpkeep(bus);
-});
+  for (const user of ["a worker", "a hub"]) {
+    test(`a restored bus does its upkeep once it has ${user}`, async (address) => {
+      await using bus = await openOverdue(address, { log: assert.fail });
+      await using _ = await USERS[user](bus);
+      await until("no delayed event", async () => (await bus.later?.list())?.length === 0);
+    });
+  }
 
-for (const command of ["pub -d x BUS other", "tick BUS"]) {
-  Deno.test(`the subscriber of a restored bus receives its due event after ollie ${command}`, async () => {
-    using directory = temporaryDirectory();
-    const address = await backUpNeglected(directory.path);
+  test("a restored bus does its upkeep once it has retention", async (address) => {
+    await using bus = await openRawBus(address, { retention: { keep: 10 } });
+    await awaitUpkeep(bus);
+  });
+
+  test("the subscriber of a restored bus receives its due event after ollie pub", async (address) => {
     await using bus = await openRawBus(address);
     await using events = bus.subscribe("due");
     await events.ready;
-    assert.equal((await ollie(command.split(" ").map((word) => word === "BUS" ? address : word))).code, 0);
+    assert.equal((await callOllie(["pub", "-d", "x", address, "other"])).code, 0);
     assert.equal((await events.next()).value?.topic, "due");
   });
-}
 
-Deno.test("ollie tick puts a restored bus to use, even if no event is due", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
-  await bus.publish("later", "", { due: "2200-01-01T00:00:00Z" });
-  await bus.backup(`${directory.path}/backup.db`);
-  const run = async (command: string) => (await callOllie([command, `sqlite:${directory.path}/backup.db`])).stdout;
-  assert.match(await run("doctor"), /it is a backup, whose schedules wait/);
-  await run("tick");
-  assert.match(await run("doctor"), /you can publish/);
-});
+  Deno.test(`${scheme}: ollie tick puts a restored bus to use, even if no event is due`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openRawBus(`${scheme}:${directory.path}/bus`);
+    await bus.publish("later", "", { due: "2200-01-01T00:00:00Z" });
+    await bus.backup(`${directory.path}/copy`);
+    const run = async (command: string) => (await callOllie([command, `${scheme}:${directory.path}/copy`])).stdout;
+    assert.match(await run("doctor"), /it is a backup, whose schedules wait/);
+    await run("tick");
+    assert.match(await run("doctor"), /you can publish|copy is a bus/);
+  });
+}

@@ -1,6 +1,5 @@
 /** The shell examples of each page run, and print what the page says. */
 import { globSync } from "node:fs";
-import { resolve } from "node:path";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
 import { startMosquitto } from "./mosquitto.ts";
@@ -8,9 +7,6 @@ import { parseExamples, runPage, runsHere } from "../../support/page.ts";
 
 /** Debian's NATS is too old for a move. */
 const CURRENT_NATS = `nats-server() { ${NatsServer.program} "$@"; }\n`;
-
-/** The packages install this script. */
-const BACKUP_BUS = `backup-bus() { '${resolve("docs/operations/backup-bus")}' "$@"; }\n`;
 
 for (const page of globSync("docs/**/*.md").sort()) {
   const code = parseExamples(page).filter(runsHere).map(({ code }) => code).join("");
@@ -20,6 +16,6 @@ for (const page of globSync("docs/**/*.md").sort()) {
     await using redis = /redis:\/\//.test(code) ? await TestRedis.start() : undefined;
     await using mosquitto = page === "docs/migrating.md" ? await startMosquitto() : undefined;
     const ports = { ...redis && { 6379: redis.port }, ...mosquitto && { 1883: mosquitto.port } };
-    await runPage(page, { ports, definition: CURRENT_NATS + BACKUP_BUS });
+    await runPage(page, { ports, definition: CURRENT_NATS });
   });
 }

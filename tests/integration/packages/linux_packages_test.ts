@@ -16,7 +16,7 @@ const FORMATS = {
 
 for (const format of ["deb", "rpm"] as const) {
   const { install, remove } = FORMATS[format];
-  Deno.test(`the .${format} installs ollie, its manual, completions, units and backup-bus, and removes them`, async () => {
+  Deno.test(`the .${format} installs ollie, its manual, completions and units, and removes them`, async () => {
     await using podman = new Podman();
     const run = await bootCopy(podman, format);
 
@@ -33,7 +33,10 @@ for (const format of ["deb", "rpm"] as const) {
     await run(`systemctl enable --now ${units}`);
     await run("ollie pub -d red ws://127.0.0.1:8080 color");
     assert.equal(await run("ollie 9p -a unix:/run/ollie/shop/9p read topics/color"), "red");
-    assert.equal(await run("backup-bus /var/lib/ollie/shop /var/backups/shop; ollie events /var/backups/shop"), "red");
+    assert.equal(
+      await run("ollie backup /var/lib/ollie/shop /var/backups/shop; ollie events /var/backups/shop"),
+      "red",
+    );
 
     const processes = async (): Promise<string[]> =>
       (await run(`systemctl show --property MainPID ${units}`)).match(/\d+/g) ?? [];

@@ -73,7 +73,6 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   for (const file of ["LICENSE", "README.md", "docs/stores/nats.md", "examples/README.md"]) {
     assert.equal(Deno.readTextFileSync(`${unpacked}/${file}`), Deno.readTextFileSync(new URL(file, ROOT)));
   }
-  assert.match((await run(`${unpacked}/docs/operations/backup-bus`, [])).stderr, /BUS COPY/);
   const sections = Deno.readTextFileSync(`${unpacked}/THIRD_PARTY_NOTICES`).split(/^={100}\n/m);
   const findNotice = (name: string) => sections.find((section) => section.startsWith(`${name} `)) ?? "";
   // The runtime, a package, a package's package, one of the dashboard, and one without a license file.

@@ -228,6 +228,32 @@ for (const args of ["sub -m -c 1 $bus", "link --cursor seen $bus ../shared/copy"
   });
 }
 
+for (const user of ["root", "member"] as const) {
+  Deno.test(`${user} backs up a shared directory twice, with its modes and its group`, async () => {
+    using machine = new Machine(0o2770);
+    await machine.succeed("owner", "ollie pub -d red --key k --header a=b $bus color; ollie events $bus");
+    await machine.succeed(user, "ollie backup $bus copy; ollie pub -d blue $bus color; ollie backup $bus copy");
+    const list = (path: string) =>
+      machine.succeed(
+        user,
+        `cd ${path}; stat -c '%n %a %g ${user === "root" ? "%u" : ""}' . id {events,headers}{,/*} */*.db`,
+      );
+    assert.equal(await list("copy"), await list("$bus"));
+    assert.equal(await machine.succeed(user, "ollie events ./copy"), "red\nblue\n");
+  });
+}
+
+Deno.test("a writer of a backup cannot redirect root's next run, nor get a private file through the bus", async () => {
+  using machine = new Machine(0o2770);
+  await machine.succeed("owner", "ollie pub -d red $bus color");
+  await machine.succeed("root", "mkdir -m 700 private; echo secret > private/file; ollie backup $bus copy");
+  await machine.succeed("root", "rm -r copy/events; ln -s ../private copy/events");
+  assert.match((await machine.run("root", "ollie backup $bus copy")).stderr, /is a symbolic link/);
+  await machine.succeed("root", "rm copy/events; ln -s $PWD/private/file $bus/events/link; ollie backup $bus copy");
+  const script = "stat -c '%a %u' private; ls private; grep -Rl secret copy || true";
+  assert.equal(await machine.succeed("root", script), "700 0\nfile\n");
+});
+
 Deno.test("a writer of a SQLite bus cannot redirect its lock files into the directory of a cursor", async () => {
   using machine = await createMachine();
   await machine.succeed("root", "mkdir state; ollie pub -d x sqlite:$bus/a.db a; rm -r $bus/a.db-run");

@@ -30,6 +30,7 @@ import {
 import { formatName, parseNameTime, SPELLINGS } from "../../store/event_name.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
+import { isUnusedBackup, unmarkBackup } from "../backup/mark.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { SharedDatabase } from "../work/database.ts";
 import { ABANDONED_FILE_AGE_MS, chooseSpelling, type EventFile, isBeingWritten } from "./event_writer.ts";
@@ -69,7 +70,9 @@ export class CompletePublisher extends DirectoryPublisher {
       name: bus.name,
       clock,
       open: async () => (await database.open())?.sql,
+      activateBackup: () => Promise.resolve(unmarkBackup(bus.path)),
       async openForScheduler() {
+        if (isUnusedBackup(bus.path)) return undefined;
         // A subscriber may lack the rights. It or the server reports a directory that cannot be used at all.
         const opened = await database.open().catch((error) => {
           if (isCorrupt(error) || error instanceof UnusableDatabaseError) throw error;

@@ -51,6 +51,7 @@ import { checkFence } from "../../store/move/fence.ts";
 import { SESSION_SCHEMA } from "../../store/session_tables.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_tables.ts";
+import { isUnusedBackup, unmarkBackup } from "../backup/mark.ts";
 import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 
@@ -100,6 +101,8 @@ export class SharedDatabase implements AsyncDisposable {
   readonly #purpose: "bus" | "move";
   readonly #log: Log;
   #isOnNetwork: boolean | undefined;
+  /** Whether the bus may have the mark of a backup, which the first worker, server or change of the ledger removes. */
+  #mayBeBackup = true;
 
   constructor(bus: PinnedPath, { purpose = "bus", log = logToConsole }: SharedDatabaseOptions = {}) {
     this.bus = bus;
@@ -132,6 +135,10 @@ export class SharedDatabase implements AsyncDisposable {
   #open(create: boolean): Promise<DirectoryDatabase> {
     return this.#openCloseQueue.runExclusive(async () => {
       if (this.current?.isRemoved || this.current?.sql.isStopped) this.#close();
+      if (create && this.#mayBeBackup) {
+        this.#mayBeBackup = false;
+        unmarkBackup(this.bus.path);
+      }
       if (this.current !== undefined) return this.current;
       this.#checkFence();
       checkOrphanedWal(this.bus.path);
@@ -189,6 +196,7 @@ export class SharedDatabase implements AsyncDisposable {
 /** An open database. */
 export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
+  readonly #busPath: string;
   readonly #path: string;
   readonly #file: FileInfo;
   /** The files, once the tables exist. */
@@ -210,7 +218,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly #resources = new DisposableStack();
 
   private constructor(bus: PinnedPath, path: string, file: FileInfo) {
-    const busPath = bus.path;
+    const busPath = this.#busPath = bus.path;
     this.#path = path;
     this.#file = file;
     this.#reserve = new DiskReserve(busPath);
@@ -314,6 +322,10 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
 
   checkSyncs(): void {
     this.sql.checkSyncs();
+  }
+
+  get isBackup(): boolean {
+    return isUnusedBackup(this.#busPath);
   }
 
   get isLowOnSpace(): boolean {

@@ -11,7 +11,7 @@ import { getLastName, lstatIfExists, resolvePath } from "../../../platform/files
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkSpace, checkSyncConflicts, checkTemporaryDirectory } from "./directory_checks.ts";
-import { errorToFinding, type Finding, type Level, note, ok, problem } from "./finding.ts";
+import { errorToFinding, type Finding, type Level, note, ok, problem, UNUSED_BACKUP } from "./finding.ts";
 
 /** Checks a SQLite bus. To read all of its pages takes seconds for a million events. */
 export async function checkDatabase(path: string, space: DiskSpace | undefined): Promise<Finding[]> {
@@ -42,9 +42,7 @@ export async function checkDatabase(path: string, space: DiskSpace | undefined):
 
 async function checkPublishing(connection: DatabaseConnection): Promise<Finding> {
   if (connection.writeError !== undefined) return toFinding("publish", connection.writeError, "note");
-  if (connection.isBackup) {
-    return ok("publish", "it is a backup, whose schedules wait for a publisher, a worker, a server or ollie tick");
-  }
+  if (connection.isBackup) return ok("publish", UNUSED_BACKUP);
   return await connection.append(() => {}).then(
     () => ok("publish", "you can publish"),
     (error: unknown) => toFinding("publish", error),

@@ -14,6 +14,7 @@ import {
   statEvent,
   type Subdirectory,
 } from "../../../backends/directory/layout.ts";
+import { isUnusedBackup } from "../../../backends/directory/backup/mark.ts";
 import { hasEventsDirectory, isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { DATABASE_FILE, SharedDatabase } from "../../../backends/directory/work/database.ts";
@@ -42,7 +43,7 @@ import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_databas
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
 import { ProgressBar } from "../../output/progress.ts";
-import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
+import { errorToFinding, type Finding, note, ok, problem, UNUSED_BACKUP } from "./finding.ts";
 import type { Account, SystemFacts, Usage } from "./system_facts.ts";
 
 /** Parts of a bus where several users may write. */
@@ -107,7 +108,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     return [problem("rights", `you may not read the events in ${path}`, "ask the owner of the directory for access")];
   }
   return [
-    ok("bus", `${path} is a bus`),
+    isUnusedBackup(path) ? ok("bus", UNUSED_BACKUP) : ok("bus", `${path} is a bus`),
     checkPublishRights(path, facts),
     permissions,
     checkIdentity(path),

@@ -7,6 +7,9 @@
 /** How serious a result is: `ok`, `note` for a limit that an operator should know, `problem` for a fault to repair. */
 export type Level = "ok" | "note" | "problem";
 
+/** What a check says of a backup of either store. */
+export const UNUSED_BACKUP = "it is a backup, whose schedules wait for a publisher, a worker, a server or ollie tick";
+
 /** Result of one check. */
 export interface Finding {
   /** Name of the check, in one word. */

@@ -71,13 +71,12 @@ Deno.test("ollie backup refuses a wrong command line, and writes nothing", async
   using directory = temporaryDirectory();
   await succeed("pub", "-d", "red", database.address, "color");
   const refusals: readonly (readonly [args: string[], message: RegExp])[] = [
-    [
-      [database.directory, "copy"],
-      /it is not sqlite:FILE; for other stores, see docs\/operations\/backup-and-upgrade\.md/,
-    ],
+    [["mem:", "copy"], /it is not a directory or a SQLite bus; for other stores/],
+    [["./missing", "copy"], /there is no such bus/],
+    [[database.address, "ws://127.0.0.1:1"], /name a file/],
     [["nats://ann:secret@127.0.0.1:1/app", "copy"], /^(?!.*secret).*docs\/operations\/backup-and-upgrade\.md/],
     [["sqlite:missing.db", "copy"], /there is no such bus/],
-    [[database.address], /name the bus and the file of its backup/],
+    [[database.address], /name the bus and its backup/],
     [[database.address, "sqlite:copy"], /name a file, such as backup\.db/],
     [[database.address, "no/copy"], /its directory is missing; create no/],
     [[database.address, database.path], /that path belongs to the bus/],

@@ -1,7 +1,7 @@
 /** `ollie move` and `ollie backup` with one damaged page, for each kind of state that the sample buses have. */
 import assert from "node:assert/strict";
 import { FORMAT } from "../../../../lib/backends/store/format.ts";
-import { type STORES, unpackSample } from "../../../backends/store/formats/sample.ts";
+import { STORES, unpackSample } from "../../../backends/store/formats/sample.ts";
 import { dumpRows, erasePage, listPages } from "../../../support/damage.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -16,8 +16,9 @@ async function copySample(
   const { address, file } = unpackSample(sample, store, directory.path);
   const pages = listPages(file);
   if (page !== undefined) erasePage(file, page);
-  const copy = `${directory.path}/copy.db`;
-  const { code, stderr } = await callOllie([command, address, command === "move" ? `sqlite:${copy}` : copy]);
+  const target = `${directory.path}/copy`;
+  const copy = command === "backup" && store === "directory" ? `${target}/work/groups.db` : target;
+  const { code, stderr } = await callOllie([command, address, command === "move" ? `sqlite:${target}` : target]);
   if (code === 0) return { pages, counts: Object.entries(dumpRows(copy)).map(([name, rows]) => [name, rows.length]) };
   assert.match(stderr, /damaged|malformed/);
   assert(!exists(`${directory.path}/directory/moved-to`) && !exists(`${file}-run/moved-to`), stderr);
@@ -25,7 +26,11 @@ async function copySample(
   return { pages };
 }
 
-for (const [command, store] of [["move", "directory"], ["move", "database"], ["backup", "database"]] as const) {
+for (
+  const [command, store] of (["move", "backup"] as const).flatMap((command) =>
+    STORES.map((store) => [command, store] as const)
+  )
+) {
   for (const sample of [FORMAT, `${FORMAT}-attempts`] as const) {
     Deno.test(`ollie ${command} copies all of the ${store} ${sample} or fails, whichever page is damaged`, async () => {
       const sound = await copySample(command, [sample, store]);

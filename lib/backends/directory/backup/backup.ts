@@ -1,0 +1,210 @@
+/**
+ * Brings the backup of a directory up to date, while the bus is in use.
+ *
+ * 1. Take snapshots of the databases. They then refer to no event that the next step could miss.
+ * 2. Copy the new files. So far, the backup has only gained events.
+ * 3. Replace the databases by the snapshots.
+ * 4. Remove the files that the bus no longer has.
+ *
+ * Each step is durable before the next. So after a kill or a power cut, the backup opens, and its databases refer only
+ * to events that it has.
+ *
+ * @module
+ */
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
+import { checkPath } from "../../../platform/files/trust.ts";
+import {
+  copyPermissions,
+  createFile,
+  createTemporaryDirectory,
+  removeQuietly,
+  syncPath,
+  TEMPORARY_FILE_PREFIX,
+} from "../../../platform/files/writer.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import { copyDatabase } from "../../../platform/sqlite/snapshot.ts";
+import { DISK_ERROR_REMEDY, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
+import { createRefusal } from "../../store/backup_refusal.ts";
+import { isEventName, mayHaveHeaders } from "../../store/event_name.ts";
+import { announceReader } from "../../store/move/exclusion.ts";
+import { checkFence } from "../../store/move/fence.ts";
+import { checkDatabaseFiles } from "../database_file.ts";
+import { readOrCreateIdentity } from "../identity.ts";
+import { checkSubdirectory, statEvent, type Subdirectory } from "../layout.ts";
+import { hasEventsDirectory } from "../presence.ts";
+import { FileCopier } from "./file_copier.ts";
+import { markBackup } from "./mark.ts";
+import { checkUnused, claimTarget, copyDirectory, copyTime, DATABASES } from "./target.ts";
+
+const SIDECAR_DIRECTORIES = ["headers", "via"] as const;
+
+/** Receives the number of the files that a step has passed. */
+export type BackupProgress = (phase: "copying" | "cleaning", done: number, total: undefined) => void;
+
+/**
+ * Implements `backup` of a directory.
+ *
+ * @throws {BusError} If the bus cannot be read, or the copy cannot be written. It then has all that it had before.
+ */
+export async function backUpDirectory(bus: PinnedPath, userPath: string, onProgress?: BackupProgress): Promise<void> {
+  try {
+    if (!hasEventsDirectory(bus.path)) throw createRefusal("the bus has no events/; check the address, or restore it");
+    checkSubdirectory(bus.path, "events");
+    using _reader = announceReader(bus.path);
+    checkFence(bus.path);
+    const [from, to] = [Deno.realPathSync(bus.path), checkPath(userPath).path];
+    using _lock = await claimTarget(from, to);
+    using backup = new DirectoryBackup(from, to, onProgress);
+    await backup.run();
+  } catch (error) {
+    const reason = isCorrupt(error)
+      ? `its work/ is damaged (${errorReason(error)}); ${DISK_ERROR_REMEDY}; otherwise restore work/ from the backup`
+      : errorReason(error);
+    throw wrapError(error, `cannot back up ${bus.name} to ${userPath}: ${reason}`);
+  }
+}
+
+/** One run, from a bus into a directory that it has claimed. */
+class DirectoryBackup implements Disposable {
+  readonly #from: string;
+  readonly #to: string;
+  /** A private directory in the backup, for the files that have no name yet. */
+  readonly #staging: string;
+  readonly #copier: FileCopier;
+  readonly #onProgress: BackupProgress | undefined;
+  /** The subdirectories that this run has given to the backup. */
+  readonly #prepared = new Set<Subdirectory>();
+  readonly #counts = { copying: 0, cleaning: 0 };
+
+  constructor(from: string, to: string, onProgress: BackupProgress | undefined) {
+    this.#from = from;
+    this.#to = to;
+    this.#onProgress = onProgress;
+    // A killed run has left them.
+    for (const { name } of Deno.readDirSync(to)) {
+      if (name.startsWith(TEMPORARY_FILE_PREFIX)) removeQuietly(`${to}/${name}`);
+    }
+    this.#staging = createTemporaryDirectory(`${to}/backup`);
+    this.#copier = new FileCopier(from, to, this.#staging);
+  }
+
+  async run(): Promise<void> {
+    await this.#begin();
+    const snapshots = await this.#takeSnapshots();
+    for (const path of ["pruned", "clock-steps"]) await this.#copier.copy(path);
+    // A reader takes the right to write this file for the right to write the index.
+    if (this.#prepare("index")) await this.#copier.copy("index/lock");
+    // An event moves from `tmp/` to `events/`, and the ledger may have accepted it in the first.
+    for (const part of ["cursors", ...SIDECAR_DIRECTORIES, "tmp", "events"] as const) await this.#copyFiles(part);
+    await this.#copier.commit();
+    await this.#installSnapshots(snapshots);
+    for (const part of ["events", "tmp", ...SIDECAR_DIRECTORIES, "cursors"] as const) {
+      await this.#removeStaleFiles(part);
+    }
+    // The time tells a restored bus when its last event arrived, and the next backup that this one has not gone on.
+    copyTime(`${this.#from}/events`, `${this.#to}/events`);
+    markBackup(this.#to);
+    await Promise.all([syncPath(`${this.#to}/events`), syncPath(this.#to)]);
+  }
+
+  /** Makes the directory a backup of this bus, which opens even if it has no events yet. */
+  async #begin(): Promise<void> {
+    copyDirectory(this.#from, this.#to);
+    readOrCreateIdentity(this.#from);
+    await this.#copier.copy("id");
+    await this.#copier.commit();
+    for (const part of ["events", "tmp"] as const) this.#prepare(part);
+    markBackup(this.#to);
+    await syncPath(this.#to);
+  }
+
+  /** Gives a subdirectory of the bus to the backup. Returns whether the bus has it. */
+  #prepare(part: Subdirectory): boolean {
+    if (this.#prepared.has(part)) return true;
+    if (ignoreNotFound(() => checkSubdirectory(this.#from, part)) === undefined) return false;
+    copyDirectory(`${this.#from}/${part}`, `${this.#to}/${part}`);
+    this.#prepared.add(part);
+    return true;
+  }
+
+  /** Returns the subdirectories whose databases have a snapshot, in the order in which they are to be installed. */
+  async #takeSnapshots(): Promise<(keyof typeof DATABASES)[]> {
+    const parts: (keyof typeof DATABASES)[] = [];
+    for (const part of ["work", "index"] as const) {
+      const path = `${this.#from}/${DATABASES[part]}`;
+      const [file] = this.#prepare(part) ? checkDatabaseFiles(path) : [];
+      if (!file?.size) continue;
+      createFile(`${this.#staging}/${part}`, "", copyPermissions(file)).close();
+      try {
+        await copyDatabase(path, `${this.#staging}/${part}`);
+        parts.unshift(part);
+      } catch (error) {
+        // The next reader rebuilds a damaged index, so that must not keep the events from their backup.
+        if (part === "work" || !isCorrupt(error)) throw error;
+      }
+    }
+    return parts;
+  }
+
+  async #copyFiles(part: Subdirectory): Promise<void> {
+    if (!this.#prepare(part)) return;
+    const hasEvents = part === "tmp" || part === "events";
+    for await (const { name } of Deno.readDir(`${this.#from}/${part}`)) {
+      await this.#reportStep("copying");
+      if ((part === "tmp" && !isEventName(name)) || !this.#copier.isOutdated(`${part}/${name}`)) continue;
+      // Prune removes an event before its headers. So if the event is still there after this, so were they.
+      for (const sidecar of hasEvents && mayHaveHeaders(name) ? SIDECAR_DIRECTORIES : []) {
+        const path = `${sidecar}/${name}`;
+        if (this.#prepare(sidecar) && this.#copier.isOutdated(path)) await this.#copier.copy(path);
+      }
+      await this.#copier.copy(`${part}/${name}`);
+      if (this.#copier.isFull) await this.#copier.commit();
+    }
+  }
+
+  async #installSnapshots(parts: readonly (keyof typeof DATABASES)[]): Promise<void> {
+    // The subdirectories that came late must not vanish under their files.
+    await syncPath(this.#to);
+    checkUnused(this.#to);
+    for (const part of parts) {
+      const path = `${this.#to}/${DATABASES[part]}`;
+      // A program that has read the backup has left them, and SQLite would apply the log to the new file.
+      for (const suffix of ["-wal", "-shm"]) ignoreNotFound(() => Deno.removeSync(path + suffix));
+      await syncPath(getParentDirectory(path));
+      Deno.renameSync(`${this.#staging}/${part}`, path);
+      await syncPath(getParentDirectory(path));
+    }
+  }
+
+  async #removeStaleFiles(part: Subdirectory): Promise<void> {
+    if (ignoreNotFound(() => checkSubdirectory(this.#to, part)) === undefined) return;
+    const isInBus = (path: string) => lstatIfExists(`${this.#from}/${path}`) !== undefined;
+    const isInBackup = (path: string) => lstatIfExists(`${this.#to}/${path}`) !== undefined;
+    const isNeeded = (name: string) => {
+      if (part === "tmp") {
+        return isEventName(name) && !statEvent(this.#to, name) && (isInBus(`tmp/${name}`) || isInBus(`events/${name}`));
+      }
+      if (part === "headers" || part === "via") return isInBackup(`events/${name}`) || isInBackup(`tmp/${name}`);
+      return isInBus(`${part}/${name}`);
+    };
+    for await (const { name, isDirectory } of Deno.readDir(`${this.#to}/${part}`)) {
+      await this.#reportStep("cleaning");
+      if (!isDirectory && !isNeeded(name)) ignoreNotFound(() => Deno.removeSync(`${this.#to}/${part}/${name}`));
+    }
+    // A power cut must not bring back an event without its headers.
+    await syncPath(`${this.#to}/${part}`);
+  }
+
+  #reportStep(phase: Parameters<BackupProgress>[0]): Promise<void> | undefined {
+    this.#onProgress?.(phase, ++this.#counts[phase], undefined);
+    return isTimeSliceOver() ? yieldToEventLoop() : undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#copier[Symbol.dispose]();
+    removeQuietly(this.#staging);
+  }
+}
