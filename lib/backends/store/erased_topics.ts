@@ -14,10 +14,15 @@ const ERASED_IDS = 1000;
 
 const ERASED_ID_PATTERN = /^erased-\d{1,3}$/;
 
+/** Whether a topic has the form that an erasure leaves. */
+export function isRedacted(topic: string): boolean {
+  return ERASED_ID_PATTERN.test(topic.slice(topic.indexOf(":") + 1 || topic.length));
+}
+
 /** Returns a topic as an erasure leaves it. One without an id stays as it is. */
 export function redactTopic(topic: string): string {
   const idStart = topic.indexOf(":") + 1;
-  if (idStart <= 1 || ERASED_ID_PATTERN.test(topic.slice(idStart))) return topic;
+  if (idStart <= 1 || isRedacted(topic)) return topic;
   return `${topic.slice(0, idStart)}erased-${computeHashPair(topic)[0] % ERASED_IDS}`;
 }
 

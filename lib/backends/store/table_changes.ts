@@ -11,7 +11,7 @@ import { runToEnd } from "../../platform/async/steps.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { redactId, redactTopic } from "./erased_topics.ts";
+import { isRedacted, redactId, redactTopic } from "./erased_topics.ts";
 import {
   COLUMNS,
   EventTable,
@@ -193,12 +193,15 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
    * @param topic `undefined` stands for all topics
    */
   protected addTombstone(seq: number, key: string, topic: string | undefined): void {
-    const [id] = topic === undefined ? [0] : this.#internTopics([{ topic }]);
-    this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0 AND +key <= ?", id, key);
+    const erasedTopic = topic !== undefined && isRedacted(topic) ? topic : null;
+    const [id] = topic === undefined || erasedTopic !== null ? [0] : this.#internTopics([{ topic }]);
+    const earlier = "log INDEXED BY tombstones WHERE topic = ? AND removed > 0 AND +key <= ? AND metadata IS ?";
+    this.database.run(`DELETE FROM ${earlier}`, id, key, erasedTopic);
     this.#recordLastSeq(seq);
     // Any row may count as late.
-    const insert = "INSERT INTO log (seq, key, topic, bytes, size, removed, late) VALUES (?1, ?2, ?3, 0, 0, ?1, true)";
-    this.database.run(insert, seq, key, id);
+    const insert = `INSERT INTO log (seq, key, topic, bytes, size, removed, late, metadata)
+      VALUES (?1, ?2, ?3, 0, 0, ?1, true, ?4)`;
+    this.database.run(insert, seq, key, id, erasedTopic);
   }
 
   /**

@@ -30,8 +30,8 @@ export const command: Command = {
   name: "backup",
   operands: [{ value: "BUS", backends: ["directory", "sqlite"] }, { value: "PATH" }],
   description: `Copy BUS, a directory or a SQLite bus, to PATH, with its events, jobs and schedules, also while it is in
-use. The copy has each event that was acknowledged before the command began. After a failure, an earlier backup still
-has all that it had.
+use. The copy has each event that was acknowledged before the command began, unless it is pruned meanwhile. After a
+failure, an earlier backup stays usable.
 
 The backup of a directory is a directory with the same owner and modes. A later run copies only the new files, and
 removes the pruned ones. The backup of a SQLite bus is one file, which only you can read.
@@ -78,7 +78,7 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", "write");
   if (isDirectory) {
     using bar = new ProgressBar();
-    await backUpDirectory(new PinnedPath(location.path), target, bar.show.bind(bar));
+    await backUpDirectory(new PinnedPath(location.path), target, (phase, done) => bar.show(phase, done, undefined));
   } else {
     await using resources = new AsyncDisposableStack();
     // A connection that may write enters `FILE-run`, which another user could redirect into the directory of the backup.

@@ -125,14 +125,18 @@ Deno.test("a move keeps the gap of an erasure, and an erasure after it redacts t
   assert.deepEqual(await Array.fromAsync(filters, read), [["GAP"], ["GAP"], ["x"], []]);
 });
 
-Deno.test("a subscriber with a private index gets a gap for an erased event that it has never seen", async () => {
+Deno.test("a subscriber with a private index gets a gap only for an erased event that it has missed", async () => {
   using directory = temporaryDirectory();
-  const cursor = `${directory.path}/cursor`;
-  Deno.mkdirSync(`${cursor}.index`, { mode: 0o700 });
   await using bus = await openRawBus(`${directory.path}/bus`);
+  const read = (filter: string, name = filter) => {
+    const cursor = `${directory.path}/${name}.cursor`;
+    Deno.mkdirSync(`${cursor}.index`, { mode: 0o700, recursive: true });
+    return readTexts(bus, { cursor }, filter);
+  };
   await bus.publish(ANN, "seen");
-  assert.deepEqual(await readTexts(bus, { cursor }, ANN), ["seen"]);
-  await bus.publish(ANN, "missed");
+  assert.deepEqual([await read(ANN), await read(ANN, "late"), await read("color")], [["seen"], ["seen"], []]);
+  await bus.publish(ANN, "last");
+  assert.deepEqual(await read(ANN), ["last"]);
   await erase(bus, ANN);
-  assert.deepEqual(await readTexts(bus, { cursor }, ANN), ["GAP"]);
+  assert.deepEqual([await read(ANN), await read(ANN, "late"), await read("color")], [[], ["GAP"], []]);
 });

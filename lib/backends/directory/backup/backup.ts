@@ -1,19 +1,19 @@
 /**
  * Brings the backup of a directory up to date, while the bus is in use.
  *
- * 1. Take snapshots of the databases. They then refer to no event that the next step could miss.
+ * 1. Take snapshots of the databases. The next step then misses none of their events, unless prune removes it.
  * 2. Copy the new files. So far, the backup has only gained events.
  * 3. Replace the databases by the snapshots.
  * 4. Remove the files that the bus no longer has.
  *
- * Each step is durable before the next. So after a kill or a power cut, the backup opens, and its databases refer only
- * to events that it has.
+ * Each step is durable before the next. So after a kill or a power cut, the backup opens. It has the last state of the
+ * bus or the present one, and perhaps further events.
  *
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { wrapError } from "../../../platform/errors/bus_error.ts";
-import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { checkPath } from "../../../platform/files/trust.ts";
 import {
@@ -27,27 +27,30 @@ import {
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { copyDatabase } from "../../../platform/sqlite/snapshot.ts";
 import { DISK_ERROR_REMEDY, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { createRefusal } from "../../store/backup_refusal.ts";
 import { isEventName, mayHaveHeaders } from "../../store/event_name.ts";
 import { announceReader } from "../../store/move/exclusion.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import { checkDatabaseFiles } from "../database_file.ts";
 import { readOrCreateIdentity } from "../identity.ts";
-import { checkSubdirectory, statEvent, type Subdirectory } from "../layout.ts";
+import { removeDatabase } from "../index/database.ts";
+import { NameSet } from "../index/name_set.ts";
+import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type Subdirectory } from "../layout.ts";
 import { hasEventsDirectory } from "../presence.ts";
 import { FileCopier } from "./file_copier.ts";
-import { markBackup } from "./mark.ts";
+import { markBackup, readLastRun } from "./mark.ts";
 import { checkUnused, claimTarget, copyDirectory, copyTime, DATABASES } from "./target.ts";
 
 const SIDECAR_DIRECTORIES = ["headers", "via"] as const;
 
 /** Receives the number of the files that a step has passed. */
-export type BackupProgress = (phase: "copying" | "cleaning", done: number, total: undefined) => void;
+export type BackupProgress = (phase: "copying" | "cleaning", done: number) => void;
 
 /**
  * Implements `backup` of a directory.
  *
- * @throws {BusError} If the bus cannot be read, or the copy cannot be written. It then has all that it had before.
+ * @throws {BusError} If the bus cannot be read, or the copy cannot be written. An earlier backup stays usable.
  */
 export async function backUpDirectory(bus: PinnedPath, userPath: string, onProgress?: BackupProgress): Promise<void> {
   try {
@@ -92,21 +95,29 @@ class DirectoryBackup implements Disposable {
   }
 
   async run(): Promise<void> {
+    const [startedAt, lastRunAt] = [realTime.dateNow(), readLastRun(this.#to)];
     await this.#begin();
     const snapshots = await this.#takeSnapshots();
     for (const path of ["pruned", "clock-steps"]) await this.#copier.copy(path);
     // A reader takes the right to write this file for the right to write the index.
     if (this.#prepare("index")) await this.#copier.copy("index/lock");
+    const listings = new Map<Subdirectory, NameSet>();
     // An event moves from `tmp/` to `events/`, and the ledger may have accepted it in the first.
-    for (const part of ["cursors", ...SIDECAR_DIRECTORIES, "tmp", "events"] as const) await this.#copyFiles(part);
+    for (const part of ["cursors", ...SIDECAR_DIRECTORIES, "tmp", "events"] as const) {
+      listings.set(part, await this.#copyFiles(part, lastRunAt));
+    }
     await this.#copier.commit();
     await this.#installSnapshots(snapshots);
-    for (const part of ["events", "tmp", ...SIDECAR_DIRECTORIES, "cursors"] as const) {
-      await this.#removeStaleFiles(part);
+    for (const [part, names] of [...listings].reverse()) {
+      await this.#removeStaleFiles(part, names);
+      if (names.unmarkedCount === 0 || lastRunAt === 0 || part === "tmp") continue;
+      // The backup has lost an old file, or the clock has made a new one seem old.
+      await this.#copyFiles(part, 0);
+      await this.#copier.commit();
     }
     // The time tells a restored bus when its last event arrived, and the next backup that this one has not gone on.
     copyTime(`${this.#from}/events`, `${this.#to}/events`);
-    markBackup(this.#to);
+    markBackup(this.#to, startedAt);
     await Promise.all([syncPath(`${this.#to}/events`), syncPath(this.#to)]);
   }
 
@@ -116,8 +127,8 @@ class DirectoryBackup implements Disposable {
     readOrCreateIdentity(this.#from);
     await this.#copier.copy("id");
     await this.#copier.commit();
+    markBackup(this.#to, 0);
     for (const part of ["events", "tmp"] as const) this.#prepare(part);
-    markBackup(this.#to);
     await syncPath(this.#to);
   }
 
@@ -149,26 +160,39 @@ class DirectoryBackup implements Disposable {
     return parts;
   }
 
-  async #copyFiles(part: Subdirectory): Promise<void> {
-    if (!this.#prepare(part)) return;
+  /**
+   * Copies the new and the changed files of a subdirectory, and returns the names of all its files.
+   *
+   * @param since the files that have not changed since this time are taken to be in the backup, without a look there
+   */
+  async #copyFiles(part: Subdirectory, since: number): Promise<NameSet> {
+    const names = new NameSet();
+    if (!this.#prepare(part)) return names;
     const hasEvents = part === "tmp" || part === "events";
     for await (const { name } of Deno.readDir(`${this.#from}/${part}`)) {
-      await this.#reportStep("copying");
-      if ((part === "tmp" && !isEventName(name)) || !this.#copier.isOutdated(`${part}/${name}`)) continue;
+      if (this.#countStep("copying")) await yieldToEventLoop();
+      const path = `${part}/${name}`;
+      const file = part === "tmp" && !isEventName(name) ? undefined : this.#copier.statSource(path);
+      if (file === undefined) continue;
+      names.add(name);
+      if (Number(file.ctime) + MTIME_GRANULARITY_MS < since || !this.#copier.isOutdated(path, file)) continue;
       // Prune removes an event before its headers. So if the event is still there after this, so were they.
       for (const sidecar of hasEvents && mayHaveHeaders(name) ? SIDECAR_DIRECTORIES : []) {
-        const path = `${sidecar}/${name}`;
-        if (this.#prepare(sidecar) && this.#copier.isOutdated(path)) await this.#copier.copy(path);
+        const sidecarPath = `${sidecar}/${name}`;
+        if (this.#prepare(sidecar) && this.#copier.isOutdated(sidecarPath)) await this.#copier.copy(sidecarPath);
       }
-      await this.#copier.copy(`${part}/${name}`);
+      await this.#copier.copy(path);
       if (this.#copier.isFull) await this.#copier.commit();
     }
+    return names;
   }
 
   async #installSnapshots(parts: readonly (keyof typeof DATABASES)[]): Promise<void> {
     // The subdirectories that came late must not vanish under their files.
     await syncPath(this.#to);
     checkUnused(this.#to);
+    // An earlier index would be older than `work/`, and may name erased topics.
+    if (!parts.includes("index")) removeDatabase(`${this.#to}/${DATABASES.index}`);
     for (const part of parts) {
       const path = `${this.#to}/${DATABASES[part]}`;
       // A program that has read the backup has left them, and SQLite would apply the log to the new file.
@@ -179,28 +203,26 @@ class DirectoryBackup implements Disposable {
     }
   }
 
-  async #removeStaleFiles(part: Subdirectory): Promise<void> {
+  /** @param names the files of the bus. It marks those that the backup has */
+  async #removeStaleFiles(part: Subdirectory, names: NameSet): Promise<void> {
     if (ignoreNotFound(() => checkSubdirectory(this.#to, part)) === undefined) return;
-    const isInBus = (path: string) => lstatIfExists(`${this.#from}/${path}`) !== undefined;
-    const isInBackup = (path: string) => lstatIfExists(`${this.#to}/${path}`) !== undefined;
-    const isNeeded = (name: string) => {
-      if (part === "tmp") {
-        return isEventName(name) && !statEvent(this.#to, name) && (isInBus(`tmp/${name}`) || isInBus(`events/${name}`));
-      }
-      if (part === "headers" || part === "via") return isInBackup(`events/${name}`) || isInBackup(`tmp/${name}`);
-      return isInBus(`${part}/${name}`);
-    };
+    const isSidecar = part === "headers" || part === "via";
+    const isStale = (name: string) =>
+      names.mark(name) === "missing"
+        ? !(isSidecar && isNameInUse(this.#to, name))
+        : part === "tmp" && statEvent(this.#to, name) !== undefined;
     for await (const { name, isDirectory } of Deno.readDir(`${this.#to}/${part}`)) {
-      await this.#reportStep("cleaning");
-      if (!isDirectory && !isNeeded(name)) ignoreNotFound(() => Deno.removeSync(`${this.#to}/${part}/${name}`));
+      if (this.#countStep("cleaning")) await yieldToEventLoop();
+      if (!isDirectory && isStale(name)) ignoreNotFound(() => Deno.removeSync(`${this.#to}/${part}/${name}`));
     }
     // A power cut must not bring back an event without its headers.
     await syncPath(`${this.#to}/${part}`);
   }
 
-  #reportStep(phase: Parameters<BackupProgress>[0]): Promise<void> | undefined {
-    this.#onProgress?.(phase, ++this.#counts[phase], undefined);
-    return isTimeSliceOver() ? yieldToEventLoop() : undefined;
+  /** Reports one more file, and returns whether it is time to let other work run. */
+  #countStep(phase: Parameters<BackupProgress>[0]): boolean {
+    this.#onProgress?.(phase, ++this.#counts[phase]);
+    return isTimeSliceOver();
   }
 
   [Symbol.dispose](): void {

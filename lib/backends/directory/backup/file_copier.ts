@@ -39,12 +39,17 @@ export class FileCopier implements Disposable {
     this.#staging = staging;
   }
 
-  /** Whether the bus has a regular file that the backup lacks, or has in another version. */
-  isOutdated(path: string): boolean {
+  /** Returns a file of the bus; `undefined` if it is gone, or is not a regular file. */
+  statSource(path: string): FileInfo | undefined {
     const source = lstatIfExists(`${this.#from}/${path}`);
     // WORKAROUND(Deno 2.9.6): Deno replaces invalid UTF-8 in a name, and then cannot open that file.
     if (source === undefined && path.includes("\ufffd")) throw new Error(`the name of ${path} is not UTF-8; rename it`);
-    if (!source?.isFile || this.#pending.has(path)) return false;
+    return source?.isFile ? source : undefined;
+  }
+
+  /** Whether the backup lacks a file of the bus, or has another version of it. */
+  isOutdated(path: string, source = this.statSource(path)): boolean {
+    if (source === undefined || this.#pending.has(path)) return false;
     const copy = lstatIfExists(`${this.#to}/${path}`);
     return copy === undefined || !isSameVersion(source, copy);
   }

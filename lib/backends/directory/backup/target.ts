@@ -13,7 +13,7 @@ import { hasIdentity, readOrCreateIdentity } from "../identity.ts";
 import { SHARED_INDEX_FILE } from "../index/database.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { DATABASE_FILE } from "../work/database.ts";
-import { hasBackupMark, isUnusedBackup } from "./mark.ts";
+import { isUnusedBackup } from "./mark.ts";
 
 /** The databases of a bus. The positions in `work/` refer to the index, so that must not be the older of the two. */
 export const DATABASES = { work: `work/${DATABASE_FILE}`, index: `index/${SHARED_INDEX_FILE}` } as const;
@@ -70,8 +70,11 @@ async function checkEarlierBackup(busPath: string, path: string): Promise<void> 
     throw createRefusal(`that is another bus, or its backup; ${remedy}`);
   }
   if (ignoreNotFound(() => checkSubdirectory(path, "events")) === undefined) return;
-  if ((isUnusedBackup(busPath) && !hasBackupMark(path)) || await hasLaterEvent(busPath, path)) {
+  if ((isUnusedBackup(busPath) && !isUnusedBackup(path)) || await hasLaterEvent(busPath, path)) {
     throw createRefusal(`that directory is newer than the bus; check which of the two is the backup, ${remedy}`);
+  }
+  if (lstatIfExists(`${path}/${DATABASES.work}`) && !lstatIfExists(`${busPath}/${DATABASES.work}`)) {
+    throw createRefusal("the bus has lost its work/; restore that from the backup, or remove it there, too");
   }
 }
 

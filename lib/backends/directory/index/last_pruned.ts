@@ -1,8 +1,7 @@
 /**
  * The file `DIR/pruned`, which names the last event of each topic to have arrived among those that prune has removed.
  * An index that has never indexed that event may have missed others of the topic, too. This lets readers without the
- * shared index detect gaps. The topics that were pruned longest ago share one record with the erased ones, which
- * stands for all topics.
+ * shared index detect gaps. The topics that were pruned longest ago share one record, which stands for all topics.
  *
  * The order of arrival is not known exactly: a listing orders files by date, and a clock can be set back. So a record
  * names two events, the last by sequence number and the last by the time of its rename. Usually they are the same.
@@ -97,35 +96,29 @@ function createRecord(removals: readonly Removal[], isMerged: boolean): LastPrun
   return { isMerged, byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
 }
 
-/**
- * Returns the records after some removals.
- *
- * @param erasedTopics the topics that lose their own records
- */
-function mergeRecords(
-  before: readonly LastPruned[],
-  removals: readonly Removal[],
-  index: EventTable | undefined,
-  erasedTopics: readonly string[] = [],
-): LastPruned[] {
+/** Returns the removals that a record stands for. */
+function listRemovals(record: LastPruned, index: EventTable | undefined): Removal[] {
+  const byNumber = { name: record.byNumber, seq: index?.findSeq(record.byNumber) ?? 0, time: 0 };
+  // A time in the future would hide all later removals.
+  if (record.time > Date.now()) return [byNumber];
+  const seq = record.byTime === record.byNumber ? byNumber.seq : index?.findSeq(record.byTime) ?? 0;
+  return [byNumber, { name: record.byTime, seq, time: record.time }];
+}
+
+/** Returns the records after some removals. */
+function mergeRecords(before: readonly LastPruned[], removals: readonly Removal[], index?: EventTable): LastPruned[] {
   const records = new Map(before.map((record) => [findTopic(record), record]));
   const takeRecord = (topic: string | undefined): Removal[] => {
     const old = records.get(topic);
-    if (old === undefined) return [];
     records.delete(topic);
-    const byNumber = { name: old.byNumber, seq: index?.findSeq(old.byNumber) ?? 0, time: 0 };
-    // A time in the future would hide all later removals.
-    if (old.time > Date.now()) return [byNumber];
-    const seq = old.byTime === old.byNumber ? byNumber.seq : index?.findSeq(old.byTime) ?? 0;
-    return [byNumber, { name: old.byTime, seq, time: old.time }];
+    return old === undefined ? [] : listRemovals(old, index);
   };
   for (const [topic, topicRemovals] of Map.groupBy(removals, ({ name }) => parseNameTopic(name))) {
     records.set(topic, createRecord([...topicRemovals, ...takeRecord(topic)], false));
   }
   const oldestTopics = [...records.keys()].filter((topic) => topic !== undefined).slice(0, -MAX_TOPICS);
-  const mergedTopics = [...oldestTopics, ...erasedTopics];
-  if (mergedTopics.length > 0) {
-    records.set(undefined, createRecord([undefined, ...mergedTopics].flatMap(takeRecord), true));
+  if (oldestTopics.length > 0) {
+    records.set(undefined, createRecord([undefined, ...oldestTopics].flatMap(takeRecord), true));
   }
   return [...records.values()];
 }
@@ -156,11 +149,23 @@ export async function recordPruned(busPath: string, removals: readonly Removal[]
 /** Takes the ids of erased topics out of the file. It blocks while it syncs. */
 export function redactPrunedFile(busPath: string, isErased: (topic: string) => boolean, index?: EventTable): void {
   const redact = (name: string) => redactErasedId(name, isErased);
-  const before = parseRecords(readPrunedFile(busPath));
-  const erased = before.filter(({ byNumber, byTime }) => redact(byNumber) !== byNumber || redact(byTime) !== byTime);
-  if (erased.length === 0) return;
-  const records = mergeRecords(before, [], index, erased.flatMap((record) => findTopic(record) ?? []))
-    .map((record) => ({ ...record, byNumber: redact(record.byNumber), byTime: redact(record.byTime) }));
-  const permissions = inheritPermissions(statForUsers(busPath), "file");
-  writeFileAtomically(`${busPath}/pruned`, `${JSON.stringify(records)}\n`, permissions, "replace").close();
+  const text = readPrunedFile(busPath);
+  const { erased = [], others = [] } = Object.groupBy(
+    parseRecords(text),
+    ({ isMerged, byNumber }) => isMerged || redact(byNumber) === byNumber ? "others" : "erased",
+  );
+  // Several topics may get the same name, and then share a record.
+  const removals = erased.flatMap((record) => listRemovals(record, index)).map((it) => ({
+    ...it,
+    name: redact(it.name),
+  }));
+  const kept = others.map((record) => ({
+    ...record,
+    byNumber: redact(record.byNumber),
+    byTime: redact(record.byTime),
+  }));
+  const redacted = `${JSON.stringify(mergeRecords(kept, removals, index))}\n`;
+  if (text === "" || redacted === text) return;
+  writeFileAtomically(`${busPath}/pruned`, redacted, inheritPermissions(statForUsers(busPath), "file"), "replace")
+    .close();
 }

@@ -8,6 +8,7 @@
  * @module
  */
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { redactErasedId } from "../erased_topics.ts";
 
 /** Maximum time for which a prune waits to empty a WAL, in milliseconds. */
 export const EMPTY_WAL_TIMEOUT_MS = 2000;
@@ -94,8 +95,17 @@ export function* rewriteNames(sql: Sqlite, table: keyof typeof NAME_ORDERS): Gen
   }
 }
 
-/** Replaces the ids of events in the JSON of a table, also where they end a key. Call it in a transaction. */
-export function redactJson(sql: Sqlite, table: keyof typeof JSON_COLUMNS, redact: (id: string) => string): void {
+/** Redacts the ids of erased events in the JSON of a table, also where they end a key. Call it in a transaction. */
+export function redactJson(
+  sql: Sqlite,
+  table: keyof typeof JSON_COLUMNS,
+  isErased: (topic: string) => boolean,
+  isStored: (id: string) => boolean,
+): void {
+  const redact = (id: string) => {
+    const redacted = redactErasedId(id, isErased);
+    return redacted === id || isStored(id) ? id : redacted;
+  };
   const [key, column] = JSON_COLUMNS[table];
   const revive = (_name: string, value: unknown) => typeof value === "string" ? value.replace(/[^/]+$/, redact) : value;
   // Only the name of a file has a topic, after an underscore.

@@ -12,7 +12,7 @@ import { ANNOUNCEMENT_PREFIX, isAnnouncement } from "../../../core/work/announce
 import type { Steps } from "../../../platform/async/steps.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { redactErasedId, redactId, redactTopic } from "../erased_topics.ts";
+import { redactId, redactTopic } from "../erased_topics.ts";
 import { type EventTable, MAX_SEQ, type Row } from "../event_table.ts";
 import { searchPage } from "../table_pages.ts";
 import { eraseBatchOutput } from "../work/batch_outputs.ts";
@@ -20,13 +20,20 @@ import { ALL_ROWS, redactJson, rewriteNames, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 
 /** A page of jobs, each with whether it has output or a reason. */
-const SELECT_JOBS = `SELECT number, id, topic, worker NOT NULL,
+const SELECT_JOBS = `SELECT number, id, topic, replacement, worker NOT NULL,
     reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
   FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
 
 const FIND_NEXT_BATCH = "SELECT min(batch) AS number FROM batch_events WHERE batch > ?";
 
-type ListedJob = [number: number, id: string, topic: string, isRunning: number, hasTraces: number];
+type ListedJob = [
+  number: number,
+  id: string,
+  topic: string,
+  replacement: string | null,
+  isRunning: number,
+  hasTraces: number,
+];
 
 /** The traces of the jobs of one erasure. */
 export class JobTraces {
@@ -94,10 +101,10 @@ export class JobTraces {
     const isAffected = (topic: string) => this.erases(topic) || isAnnouncement(topic);
     let runningId: string | undefined;
     for (let page: ListedJob[] = []; (page = sql.allArrays(SELECT_JOBS, page.at(-1)?.[0] ?? 0)).length > 0;) {
-      const jobs = page.filter(([, id, topic, isRunning, hasTraces]) =>
+      const jobs = page.filter(([, id, topic, , isRunning, hasTraces]) =>
         (isRunning || hasTraces || topic.includes(":")) && isAffected(decodeTopic(topic)) && !isStored(id)
       );
-      runningId ??= jobs.find(([, , , isRunning]) => isRunning)?.[1];
+      runningId ??= jobs.find(([, , , , isRunning]) => isRunning)?.[1];
       yield () => jobs.forEach((job) => clearJob(sql, job));
     }
     for (let batch: number | undefined = 0; (batch = sql.getNumber(FIND_NEXT_BATCH, batch)) !== undefined;) {
@@ -117,8 +124,9 @@ export class JobTraces {
       for (const [id, payload] of sql.allArrays<[string, string]>("SELECT id, payload FROM outbox")) {
         if (this.#quotesErasedJob(payload)) sql.run(update, redactTopic(JSON.parse(payload).topic), id);
       }
-      const redact = (id: string) => isStored(id) ? id : redactErasedId(id, (topic) => this.erases(topic));
-      for (const table of ["outbox", "groups"] as const) redactJson(sql, table, redact);
+      for (const table of ["outbox", "groups"] as const) {
+        redactJson(sql, table, (topic) => this.erases(topic), isStored);
+      }
     };
     for (const table of ["forgotten", "batch_events"] as const) yield* rewriteNames(sql, table);
     yield* rewriteRows(sql, "lanes", ALL_ROWS);
@@ -132,10 +140,9 @@ export class JobTraces {
   }
 }
 
-function clearJob(sql: Sqlite, [number, id, topic]: ListedJob): void {
+function clearJob(sql: Sqlite, [number, id, topic, replacement]: ListedJob): void {
   sql.run("UPDATE jobs SET reason = '' WHERE number = ?", number);
   sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
-  const [[replacement] = []] = sql.allArrays<[string | null]>("SELECT replacement FROM jobs WHERE number = ?", number);
   // An unfinished job needs its topic for its lane. Of two jobs that get the same id, one stays in the history.
   sql.run(
     `UPDATE OR REPLACE jobs SET id = ?, topic = ?, replacement = ?

@@ -1,7 +1,9 @@
 /** `backup` of a directory. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { isUnusedBackup } from "../../../../lib/backends/directory/backup/mark.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { erasePage, listPages } from "../../../support/damage.ts";
 import { assertOrder, recordSteps, replaceSyncs } from "../../../support/disk_steps.ts";
 import { shell } from "../../../support/ollie.ts";
@@ -126,6 +128,7 @@ test(
         using _failure = replaceSyncs(copy, (path) => assert.notEqual(path, failing));
         await assert.rejects(bus.backup(copy), /cannot back up/);
       }
+      assert(isUnusedBackup(copy));
       states.add((await describe(copy)).join());
     }
     assert.deepEqual([...states], ["old1,first", "old1,new2,first", "new2,first,second"]);
@@ -213,20 +216,42 @@ test("a backup refuses a copy that is open, and one that another backup writes",
   await assert.rejects(bus.backup(copy), /has it open/);
 });
 
-test("a damaged work/ fails a backup before it changes, and a damaged index does not", async (bus, copy, cwd) => {
-  await bus.publish("a", "1");
-  await bus.publish("later", "", { due: FAR });
-  await readTexts(bus);
-  await bus.backup(copy);
-  const damage = async (file: string, table: string) => {
-    await bus.publish("a", table);
-    await bus.close();
-    const path = `${cwd}/bus/${file}`;
-    erasePage(path, listPages(path).find(({ name }) => name === table)!.page);
-  };
-  await damage("index/events.db", "log");
-  await bus.backup(copy);
-  await damage("work/groups.db", "schedules");
-  await assert.rejects(bus.backup(copy), /its work\/ is damaged/);
-  assert.deepEqual(await describe(copy), ["1", "log", "later"]);
-});
+test(
+  "a damaged or lost work/ fails a backup before it changes, and a damaged index does not",
+  async (bus, copy, cwd) => {
+    await bus.publish("a", "1");
+    await bus.publish("later", "", { due: FAR });
+    await readTexts(bus);
+    await bus.backup(copy);
+    const damage = async (file: string, table: string) => {
+      await bus.publish("a", table);
+      await bus.close();
+      const path = `${cwd}/bus/${file}`;
+      erasePage(path, listPages(path).find(({ name }) => name === table)!.page);
+    };
+    await damage("index/events.db", "log");
+    await bus.backup(copy);
+    assert(!exists(`${copy}/index/events.db`));
+    await damage("work/groups.db", "schedules");
+    await assert.rejects(bus.backup(copy), /its work\/ is damaged/);
+    Deno.removeSync(`${cwd}/bus/work`, { recursive: true });
+    await assert.rejects(bus.backup(copy), /has lost its work/);
+    assert.deepEqual(await describe(copy), ["1", "log", "later"]);
+  },
+);
+
+test(
+  "a backup that finds old files unchanged still copies a missing one, and removes a pruned one",
+  async (bus, copy) => {
+    const names = [];
+    for (const n of "123") names.push((await bus.publish("a", "x", { headers: { n } })).id);
+    const { dateNow } = realTime;
+    using _later = replaceMethod(realTime, "dateNow", () => dateNow() + 10_000);
+    await bus.backup(copy);
+    Deno.removeSync(`${copy}/headers/${names[1]}`);
+    await bus.prune({ keep: 2 });
+    await bus.publish("a", "y");
+    await bus.backup(copy);
+    assert.deepEqual(await describe(copy), ["x2", "x3", "y"]);
+  },
+);
