@@ -29,7 +29,8 @@ const COPY_PROGRAM = `
     const source = new DatabaseSync(from, { readOnly: true });
     let counts;
     try {
-      source.exec("PRAGMA busy_timeout = 5000; BEGIN");
+      source.exec("PRAGMA busy_timeout = 5000; BEGIN; PRAGMA schema_version");
+      parentPort.postMessage("begun");
       counts = countRows(source);
       await backup(source, to, { rate: 2 ** 30 });
     } finally {
@@ -48,15 +49,22 @@ const COPY_PROGRAM = `
   }
   copy().then(() => parentPort.postMessage(null), ({ message, code }) => parentPort.postMessage({ message, code }));`;
 
+/** Options of {@linkcode copyDatabase}. */
+export interface CopyOptions {
+  /** Statements to run on the copy. */
+  readonly finish?: string;
+  /** Called once it is decided which commits the copy has. */
+  onBegin?(): void;
+}
+
 /**
  * Copies a database on another thread, and syncs the copy. It throws the errors of SQLite and of the system.
  *
  * @param to an empty file
- * @param finish statements to run on the copy
  */
-export async function copyDatabase(from: string, to: string, finish = ""): Promise<void> {
+export async function copyDatabase(from: string, to: string, options: CopyOptions): Promise<void> {
   let isWritten = false;
-  const written = copyInThread(from, to, finish).then(() => isWritten = true);
+  const written = copyInThread(from, to, options).then(() => isWritten = true);
   try {
     // One sync of a gigabyte would delay those of publishers by a second.
     while (!isWritten) {
@@ -69,12 +77,16 @@ export async function copyDatabase(from: string, to: string, finish = ""): Promi
   await syncPath(to);
 }
 
-function copyInThread(from: string, to: string, finish: string): Promise<void> {
+function copyInThread(from: string, to: string, { finish = "", onBegin }: CopyOptions): Promise<void> {
   const { Worker } = loadBuiltinModule<typeof import("node:worker_threads")>("node:worker_threads");
   // The thread needs none of the modules that the service preloads.
   const thread = new Worker(COPY_PROGRAM, { eval: true, workerData: { from, to, finish }, execArgv: [] });
   return new Promise<void>((resolve, reject) => {
     thread.once("error", reject);
-    thread.once("message", (failure) => failure ? reject(Object.assign(new Error(), failure)) : resolve());
+    thread.on("message", (message) => {
+      if (message === "begun") onBegin?.();
+      else if (message === null) resolve();
+      else reject(Object.assign(new Error(), message));
+    });
   }).finally(() => thread.terminate());
 }

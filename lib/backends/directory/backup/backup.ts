@@ -60,7 +60,7 @@ export async function backUpDirectory(bus: PinnedPath, userPath: string, onProgr
     checkFence(bus.path);
     const [from, to] = [Deno.realPathSync(bus.path), checkPath(userPath).path];
     using _lock = await claimTarget(from, to);
-    using backup = new DirectoryBackup(from, to, onProgress);
+    await using backup = new DirectoryBackup(from, to, onProgress);
     await backup.run();
   } catch (error) {
     const reason = isCorrupt(error)
@@ -71,7 +71,7 @@ export async function backUpDirectory(bus: PinnedPath, userPath: string, onProgr
 }
 
 /** One run, from a bus into a directory that it has claimed. */
-class DirectoryBackup implements Disposable {
+class DirectoryBackup implements AsyncDisposable {
   readonly #from: string;
   readonly #to: string;
   /** A private directory in the backup, for the files that have no name yet. */
@@ -80,6 +80,8 @@ class DirectoryBackup implements Disposable {
   readonly #onProgress: BackupProgress | undefined;
   /** The subdirectories that this run has given to the backup. */
   readonly #prepared = new Set<Subdirectory>();
+  /** The subdirectories whose databases get a snapshot, in the order in which those are to be installed. */
+  readonly #snapshots: Promise<keyof typeof DATABASES | undefined>[] = [];
   readonly #counts = { copying: 0, cleaning: 0 };
 
   constructor(from: string, to: string, onProgress: BackupProgress | undefined) {
@@ -97,7 +99,7 @@ class DirectoryBackup implements Disposable {
   async run(): Promise<void> {
     const [startedAt, lastRunAt] = [realTime.dateNow(), readLastRun(this.#to)];
     await this.#begin();
-    const snapshots = await this.#takeSnapshots();
+    await this.#beginSnapshots();
     for (const path of ["pruned", "clock-steps"]) await this.#copier.copy(path);
     // A reader takes the right to write this file for the right to write the index.
     if (this.#prepare("index")) await this.#copier.copy("index/lock");
@@ -107,7 +109,7 @@ class DirectoryBackup implements Disposable {
       listings.set(part, await this.#copyFiles(part, lastRunAt));
     }
     await this.#copier.commit();
-    await this.#installSnapshots(snapshots);
+    await this.#installSnapshots();
     for (const [part, names] of [...listings].reverse()) {
       await this.#removeStaleFiles(part, names);
       if (names.unmarkedCount === 0 || lastRunAt === 0 || part === "tmp") continue;
@@ -141,23 +143,22 @@ class DirectoryBackup implements Disposable {
     return true;
   }
 
-  /** Returns the subdirectories whose databases have a snapshot, in the order in which they are to be installed. */
-  async #takeSnapshots(): Promise<(keyof typeof DATABASES)[]> {
-    const parts: (keyof typeof DATABASES)[] = [];
+  /** Resolves when the snapshots have begun. Their threads then run beside the copying of the files. */
+  async #beginSnapshots(): Promise<void> {
     for (const part of ["work", "index"] as const) {
       const path = `${this.#from}/${DATABASES[part]}`;
       const [file] = this.#prepare(part) ? checkDatabaseFiles(path) : [];
       if (!file?.size) continue;
       createFile(`${this.#staging}/${part}`, "", copyPermissions(file)).close();
-      try {
-        await copyDatabase(path, `${this.#staging}/${part}`);
-        parts.unshift(part);
-      } catch (error) {
+      const begun = Promise.withResolvers<void>();
+      const snapshot = copyDatabase(path, `${this.#staging}/${part}`, { onBegin: begun.resolve }).then(
+        () => part,
         // The next reader rebuilds a damaged index, so that must not keep the events from their backup.
-        if (part === "work" || !isCorrupt(error)) throw error;
-      }
+        (error) => part === "index" && isCorrupt(error) ? undefined : Promise.reject(error),
+      );
+      this.#snapshots.unshift(snapshot);
+      await Promise.race([begun.promise, snapshot]);
     }
-    return parts;
   }
 
   /**
@@ -187,7 +188,8 @@ class DirectoryBackup implements Disposable {
     return names;
   }
 
-  async #installSnapshots(parts: readonly (keyof typeof DATABASES)[]): Promise<void> {
+  async #installSnapshots(): Promise<void> {
+    const parts = (await Promise.all(this.#snapshots)).filter((part) => part !== undefined);
     // The subdirectories that came late must not vanish under their files.
     await syncPath(this.#to);
     checkUnused(this.#to);
@@ -225,7 +227,8 @@ class DirectoryBackup implements Disposable {
     return isTimeSliceOver();
   }
 
-  [Symbol.dispose](): void {
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.allSettled(this.#snapshots);
     this.#copier[Symbol.dispose]();
     removeQuietly(this.#staging);
   }

@@ -217,7 +217,7 @@ test("a backup refuses a copy that is open, and one that another backup writes",
 });
 
 test(
-  "a damaged or lost work/ fails a backup before it changes, and a damaged index does not",
+  "a damaged or lost work/ fails a backup, which keeps its own, and a damaged index does not",
   async (bus, copy, cwd) => {
     await bus.publish("a", "1");
     await bus.publish("later", "", { due: FAR });
@@ -236,7 +236,7 @@ test(
     await assert.rejects(bus.backup(copy), /its work\/ is damaged/);
     Deno.removeSync(`${cwd}/bus/work`, { recursive: true });
     await assert.rejects(bus.backup(copy), /has lost its work/);
-    assert.deepEqual(await describe(copy), ["1", "log", "later"]);
+    assert.deepEqual(await describe(copy), ["1", "log", "schedules", "later"]);
   },
 );
 
