@@ -234,6 +234,11 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
     this.#writeCache = undefined;
   }
 
+  /** Also finds a tombstone by the id that it had before {@linkcode redactTombstones}. */
+  override findSeq(id: string): number | undefined {
+    return super.findSeq(id) ?? (redactId(id) === id ? undefined : super.findSeq(redactId(id)));
+  }
+
   /** Keeps the last tombstone by number and the last by date, of all topics and of each redacted name. */
   #mergeTombstones(): void {
     const rows = this.database.allArrays<[seq: number, isKept: number, removed: number, lastRemoved: number]>(

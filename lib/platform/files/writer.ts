@@ -134,7 +134,7 @@ function checkOwner(file: FileInfo, { uid, gid }: Permissions): void {
 }
 
 /** Changes permissions. Returns `false` if this user may not, or the file system has none. */
-export function tryChangePermissions(change: () => void): boolean {
+function tryChangePermissions(change: () => void): boolean {
   try {
     change();
     return true;
@@ -373,6 +373,35 @@ export function createTemporaryDirectory(path: string): string {
   const temporary = generateTemporaryPath(path);
   system.mkdirSync(temporary, { mode: 0o700 });
   return temporary;
+}
+
+/**
+ * Creates a directory if it is missing, and gives it the owner and the mode of another, as far as this user may.
+ *
+ * @param to a path whose parents no other user can replace by a link
+ */
+export function copyDirectory(from: string, to: string): void {
+  const source = system.lstatSync(from);
+  if (lstatIfExists(to) === undefined) system.mkdirSync(to, { mode: 0o700 });
+  const copy = system.lstatSync(to);
+  if (!copy.isDirectory) throw new Error(`${to} is a link, or not a directory; remove it`);
+  useDescriptor(to, copy, (fs, descriptor) => {
+    const trySetOwner = (uid: number | null) =>
+      (uid === copy.uid && source.gid === copy.gid) ||
+      tryChangePermissions(() => fs.fchownSync(descriptor, uid ?? 0, source.gid ?? 0));
+    const hasGroup = trySetOwner(source.uid) || trySetOwner(copy.uid);
+    const sourceMode = (source.mode ?? 0o700) & 0o3777;
+    // Another group gets only the rights of all users.
+    const mode = hasGroup ? sourceMode : sourceMode & 0o1707 | (sourceMode & 0o007) << 3;
+    if (tryChangePermissions(() => fs.fchmodSync(descriptor, mode)) || ((copy.mode ?? 0) & ~mode & 0o077) === 0) return;
+    throw new Error(`${to} admits more users than ${from}, and you may not change its mode; name a new directory`);
+  });
+}
+
+/** Gives a directory the modification time of another, if this user may. */
+export function copyTime(from: string, to: string): void {
+  const time = system.lstatSync(from).mtime ?? new Date();
+  useDescriptor(to, system.lstatSync(to), (fs, file) => tryChangePermissions(() => fs.futimesSync(file, time, time)));
 }
 
 /** Returns the owner of a file that this process creates in a directory. `Deno.uid` needs another permission. */

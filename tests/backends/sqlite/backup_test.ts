@@ -173,16 +173,19 @@ test("the backup of a new bus does not replace that of a lost one", async (bus, 
 Deno.test("a backup does not replace the bus that has gone on since", async () => {
   using directory = temporaryDirectory();
   const [path, copy] = [`${directory.path}/bus.db`, `${directory.path}/copy.db`];
-  {
-    await using bus = new SqliteBus(path);
-    await bus.publish("a", "1");
-    await bus.backup(copy);
-    await bus.publish("a", "2");
-  }
-  await using swapped = new SqliteBus(copy);
-  await assert.rejects(swapped.backup(path), { code: "invalid", message: /has later events than the bus/ });
   await using bus = new SqliteBus(path);
-  assert.deepEqual(await readTexts(bus), ["1", "2"]);
+  await bus.publish("a", "1");
+  await bus.backup(copy);
+  await bus.publish("later", "", { due: "2200-01-01T00:00:00Z" });
+  await bus.close();
+  await using swapped = new SqliteBus(copy);
+  await assert.rejects(swapped.backup(path), { code: "invalid", message: /is newer than the bus/ });
+  // This ends the mark of the backup, which a copy by another program never has.
+  await swapped.later.publishDue?.();
+  for (const text of "234") await bus.publish("a", text);
+  await bus.close();
+  await assert.rejects(swapped.backup(path), { code: "invalid", message: /is newer than the bus/ });
+  assert.deepEqual([await readTexts(bus), (await bus.later.list()).length], [["1", "2", "3", "4"], 1]);
 });
 
 Deno.test("the backup of a damaged bus does not replace a good one", async () => {

@@ -17,7 +17,9 @@ import { getParentDirectory, ignoreNotFound } from "../../../platform/files/path
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { checkPath } from "../../../platform/files/trust.ts";
 import {
+  copyDirectory,
   copyPermissions,
+  copyTime,
   createFile,
   createTemporaryDirectory,
   removeQuietly,
@@ -40,7 +42,7 @@ import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type S
 import { hasEventsDirectory } from "../presence.ts";
 import { FileCopier } from "./file_copier.ts";
 import { markBackup, readLastRun } from "./mark.ts";
-import { checkUnused, claimTarget, copyDirectory, copyTime, DATABASES } from "./target.ts";
+import { checkUnused, claimTarget, DATABASES } from "./target.ts";
 
 const SIDECAR_DIRECTORIES = ["headers", "via"] as const;
 

@@ -4,10 +4,9 @@
  * @module
  */
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
-import { useDescriptor } from "../../../platform/files/regular_file.ts";
 import { createCheckedDirectories } from "../../../platform/files/trust.ts";
-import { TEMPORARY_FILE_PREFIX, tryChangePermissions } from "../../../platform/files/writer.ts";
-import { createRefusal } from "../../store/backup_refusal.ts";
+import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import { createNewerTargetRefusal, createOtherBusRefusal, createRefusal } from "../../store/backup_refusal.ts";
 import { isDatabaseUnused } from "../database_file.ts";
 import { hasIdentity, readOrCreateIdentity } from "../identity.ts";
 import { SHARED_INDEX_FILE } from "../index/database.ts";
@@ -60,18 +59,14 @@ function checkEmpty(path: string): void {
   }
 }
 
-/**
- * Refuses to replace events that the bus never had. After the loss of a bus, a publisher begins a new one at its
- * address. And a user may swap the bus with its backup.
- */
+/** Refuses to replace events, jobs or schedules that the bus never had. */
 async function checkEarlierBackup(busPath: string, path: string): Promise<void> {
-  const remedy = "name another directory, or remove it if you do not need it";
   if (!hasIdentity(busPath) || readOrCreateIdentity(path) !== readOrCreateIdentity(busPath)) {
-    throw createRefusal(`that is another bus, or its backup; ${remedy}`);
+    throw createOtherBusRefusal();
   }
   if (ignoreNotFound(() => checkSubdirectory(path, "events")) === undefined) return;
   if ((isUnusedBackup(busPath) && !isUnusedBackup(path)) || await hasLaterEvent(busPath, path)) {
-    throw createRefusal(`that directory is newer than the bus; check which of the two is the backup, ${remedy}`);
+    throw createNewerTargetRefusal();
   }
   if (lstatIfExists(`${path}/${DATABASES.work}`) && !lstatIfExists(`${busPath}/${DATABASES.work}`)) {
     throw createRefusal("the bus has lost its work/; restore that from the backup, or remove it there, too");
@@ -86,33 +81,4 @@ async function hasLaterEvent(busPath: string, path: string): Promise<boolean> {
     if (Number(statEvent(path, name)?.mtime) > changedAt && statEvent(busPath, name) === undefined) return true;
   }
   return false;
-}
-
-/**
- * Creates a directory if it is missing, and gives it the owner and the mode of another, as far as this user may.
- *
- * @param to the backup, or a directory directly in it. A deeper path could lead through a link of another user
- */
-export function copyDirectory(from: string, to: string): void {
-  const source = Deno.lstatSync(from);
-  if (lstatIfExists(to) === undefined) Deno.mkdirSync(to, { mode: 0o700 });
-  const copy = Deno.lstatSync(to);
-  if (!copy.isDirectory) throw createRefusal(`${to} is a link, or not a directory; remove it`);
-  useDescriptor(to, copy, (fs, descriptor) => {
-    const trySetOwner = (uid: number | null) =>
-      (uid === copy.uid && source.gid === copy.gid) ||
-      tryChangePermissions(() => fs.fchownSync(descriptor, uid ?? 0, source.gid ?? 0));
-    const hasGroup = trySetOwner(source.uid) || trySetOwner(copy.uid);
-    const sourceMode = (source.mode ?? 0o700) & 0o3777;
-    // Another group gets only the rights of all users.
-    const mode = hasGroup ? sourceMode : sourceMode & 0o1707 | (sourceMode & 0o007) << 3;
-    if (tryChangePermissions(() => fs.fchmodSync(descriptor, mode)) || ((copy.mode ?? 0) & ~mode & 0o077) === 0) return;
-    throw createRefusal(`${to} admits more users than the bus, and you may not change its mode; name a new directory`);
-  });
-}
-
-/** Gives a directory the modification time of another, if this user may. */
-export function copyTime(from: string, to: string): void {
-  const time = Deno.lstatSync(from).mtime ?? new Date();
-  useDescriptor(to, Deno.lstatSync(to), (fs, file) => tryChangePermissions(() => fs.futimesSync(file, time, time)));
 }
