@@ -20,7 +20,7 @@ export function createOtherBusRefusal(): Error {
 /** Returns the error for a target that has gone on since the bus was as it is now. A user may have swapped the two. */
 export function createNewerTargetRefusal(): Error {
   return createRefusal(
-    "that is newer than the bus; check which of the two is the backup; to restore a bus, see " +
+    "that has events or changes that the bus lacks; check which of the two is the backup; to restore a bus, see " +
       "docs/operations/backup-and-upgrade.md; otherwise name another path",
   );
 }

@@ -141,7 +141,7 @@ test("a backup replaces one that was opened as a bus, but not while that is open
     await using earlier = new SqliteBus(copy);
     assert.deepEqual(await readTexts(earlier), ["1"]);
     await assert.rejects(bus.backup(copy), /a program has that database open/);
-    await earlier.publish("a", "still usable");
+    await earlier.publish("later", "still usable", { due: "2200-01-01T00:00:00Z" });
   }
   await bus.backup(copy);
   await using later = new SqliteBus(copy);
@@ -179,13 +179,14 @@ Deno.test("a backup does not replace the bus that has gone on since", async () =
   await bus.publish("later", "", { due: "2200-01-01T00:00:00Z" });
   await bus.close();
   await using swapped = new SqliteBus(copy);
-  await assert.rejects(swapped.backup(path), { code: "invalid", message: /is newer than the bus/ });
+  await assert.rejects(swapped.backup(path), { code: "invalid", message: /that the bus lacks/ });
   // This ends the mark of the backup, which a copy by another program never has.
   await swapped.later.publishDue?.();
-  for (const text of "234") await bus.publish("a", text);
+  for (const text of "abc") await swapped.publish("a", text);
+  await bus.publish("a", "2");
   await bus.close();
-  await assert.rejects(swapped.backup(path), { code: "invalid", message: /is newer than the bus/ });
-  assert.deepEqual([await readTexts(bus), (await bus.later.list()).length], [["1", "2", "3", "4"], 1]);
+  await assert.rejects(swapped.backup(path), { code: "invalid", message: /that the bus lacks/ });
+  assert.deepEqual([await readTexts(bus), (await bus.later.list()).length], [["1", "2"], 1]);
 });
 
 Deno.test("the backup of a damaged bus does not replace a good one", async () => {

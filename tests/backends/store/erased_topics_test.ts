@@ -4,6 +4,7 @@ import { globSync } from "node:fs";
 import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { redactTopic } from "../../../lib/backends/store/erased_topics.ts";
 import { compileFilter } from "../../../lib/core/filter/filter.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { shell } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
 import { callOllie } from "../../support/shared_process.ts";
@@ -57,6 +58,25 @@ for (const [store, scheme] of [["a directory", ""], ["a SQLite bus", "sqlite:"]]
     assert.deepEqual(jobs, ["user:bob done", `${redactTopic(ANN)} dead`, `${redactTopic(ANN)} done`]);
     assert.deepEqual(await readTexts(bus, {}, "user:*"), ["kept"]);
   });
+
+  test(
+    "an erasure removes the id of an expired event's job, or names the job that needs it",
+    async (bus, directory) => {
+      for (const [group, order] of [["free", "none"], ["ordered", "id"]] as const) {
+        await using jobs = bus.work(group, group === "free" ? "user:*" : "mail:*", { order });
+        await jobs.ready;
+      }
+      for (const topic of [ANN, "mail:bob@example.com"]) await bus.publish(topic, "", { ttlMs: 1 });
+      await sleep(2);
+      await erase(bus, ANN);
+      assert.deepEqual(await findFiles("ann@", directory), []);
+      const { unerasedReason } = await bus.prune({ filter: "mail:*", keep: 0 });
+      assert.equal((await findFiles("bob@", directory)).length > 0, unerasedReason !== undefined, unerasedReason);
+      assert.deepEqual((await bus.groups?.list())?.map(({ expired }) => expired), [1, 1]);
+      await erase(bus, "mail:*");
+      assert.deepEqual(await findFiles("bob@", directory), []);
+    },
+  );
 
   test("a subscriber that resumes after the id of an erased event has missed nothing", async (bus) => {
     const { id } = await bus.publish(ANN, "");

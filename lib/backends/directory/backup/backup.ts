@@ -13,6 +13,7 @@
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { wrapError } from "../../../platform/errors/bus_error.ts";
+import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { checkPath } from "../../../platform/files/trust.ts";
@@ -102,7 +103,7 @@ class DirectoryBackup implements AsyncDisposable {
     const [startedAt, lastRunAt] = [realTime.dateNow(), readLastRun(this.#to)];
     await this.#begin();
     await this.#beginSnapshots();
-    for (const path of ["pruned", "clock-steps"]) await this.#copier.copy(path);
+    for (const path of ["pruned", "clock-steps", LOCAL_MARKER]) await this.#copier.copy(path);
     // A reader takes the right to write this file for the right to write the index.
     if (this.#prepare("index")) await this.#copier.copy("index/lock");
     const listings = new Map<Subdirectory, NameSet>();

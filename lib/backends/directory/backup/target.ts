@@ -3,14 +3,18 @@
  *
  * @module
  */
+import { isExpired } from "../../../core/event/headers.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { createCheckedDirectories } from "../../../platform/files/trust.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { createNewerTargetRefusal, createOtherBusRefusal, createRefusal } from "../../store/backup_refusal.ts";
+import { isEventName, parseNameTime } from "../../store/event_name.ts";
 import { isDatabaseUnused } from "../database_file.ts";
 import { hasIdentity, readOrCreateIdentity } from "../identity.ts";
 import { SHARED_INDEX_FILE } from "../index/database.ts";
+import { parsePrunedNames, readPrunedFile } from "../index/last_pruned.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
+import { readSidecars } from "../sidecars.ts";
 import { DATABASE_FILE } from "../work/database.ts";
 import { isUnusedBackup } from "./mark.ts";
 
@@ -65,7 +69,7 @@ async function checkEarlierBackup(busPath: string, path: string): Promise<void> 
     throw createOtherBusRefusal();
   }
   if (ignoreNotFound(() => checkSubdirectory(path, "events")) === undefined) return;
-  if ((isUnusedBackup(busPath) && !isUnusedBackup(path)) || await hasLaterEvent(busPath, path)) {
+  if ((isUnusedBackup(busPath) && !isUnusedBackup(path)) || await hasOwnEvent(busPath, path)) {
     throw createNewerTargetRefusal();
   }
   if (lstatIfExists(`${path}/${DATABASES.work}`) && !lstatIfExists(`${busPath}/${DATABASES.work}`)) {
@@ -73,12 +77,26 @@ async function checkEarlierBackup(busPath: string, path: string): Promise<void> 
   }
 }
 
-/** Whether a directory has an event that was written after the last change of the bus, and so was never pruned there. */
-async function hasLaterEvent(busPath: string, path: string): Promise<boolean> {
-  const changedAt = Number(checkSubdirectory(busPath, "events").mtime);
-  if (Number(checkSubdirectory(path, "events").mtime) <= changedAt) return false;
+/** Whether a directory has an event that the bus never had, since no prune, expiry or removal by age explains it. */
+async function hasOwnEvent(busPath: string, path: string): Promise<boolean> {
+  const [busTime, time] = [busPath, path].map((path) => Number(checkSubdirectory(path, "events").mtime));
+  // The usual run saves the listings.
+  if (isUnusedBackup(path) && time <= busTime) return false;
+  let lastMissing = "";
   for await (const { name } of Deno.readDir(`${path}/events`)) {
-    if (Number(statEvent(path, name)?.mtime) > changedAt && statEvent(busPath, name) === undefined) return true;
+    const time = parseNameTime(name);
+    if (time <= lastMissing || statEvent(busPath, name) !== undefined) continue;
+    if (!isExpired({ time, headers: readSidecars(path, name).headers })) lastMissing = time;
   }
-  return false;
+  // Prune records an event before it removes it, so this file is read afterwards.
+  const pruned = parsePrunedNames(readPrunedFile(busPath));
+  if (lastMissing === "" || pruned.some(({ name }) => parseNameTime(name) >= lastMissing)) return false;
+  // A removal by age leaves only later events.
+  let hasLaterEvent = false;
+  for await (const { name } of Deno.readDir(`${busPath}/events`)) {
+    if (!isEventName(name)) continue;
+    if (parseNameTime(name) <= lastMissing) return true;
+    hasLaterEvent = true;
+  }
+  return !hasLaterEvent;
 }

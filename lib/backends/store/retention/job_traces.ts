@@ -19,8 +19,11 @@ import { eraseBatchOutput } from "../work/batch_outputs.ts";
 import { ALL_ROWS, redactJson, rewriteNames, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 
-/** A page of jobs, each with whether it has output or a reason. */
-const SELECT_JOBS = `SELECT number, id, topic, replacement, worker NOT NULL,
+/**
+ * A page of jobs, each with whether it must end before an erasure, and whether it has output or a reason. A running job
+ * may print more, and one in a lane needs the id of its topic.
+ */
+const SELECT_JOBS = `SELECT number, id, topic, replacement, worker NOT NULL OR (lane NOT NULL AND instr(topic, ':')),
     reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
   FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
 
@@ -31,7 +34,7 @@ type ListedJob = [
   id: string,
   topic: string,
   replacement: string | null,
-  isRunning: number,
+  isOpen: number,
   hasTraces: number,
 ];
 
@@ -94,17 +97,17 @@ export class JobTraces {
    * needs its own transaction.
    *
    * @param sql the database of the work groups
-   * @throws {Error} At the end, if such a job is still running, and so may print more.
+   * @throws {Error} At the end, if such a job has yet to end.
    */
   *eraseRecords(sql: Sqlite, isStored: (id: string) => boolean): Generator<() => void> {
     // A removed announcement no longer shows which job it was about.
     const isAffected = (topic: string) => this.erases(topic) || isAnnouncement(topic);
-    let runningId: string | undefined;
+    let openId: string | undefined;
     for (let page: ListedJob[] = []; (page = sql.allArrays(SELECT_JOBS, page.at(-1)?.[0] ?? 0)).length > 0;) {
-      const jobs = page.filter(([, id, topic, , isRunning, hasTraces]) =>
-        (isRunning || hasTraces || topic.includes(":")) && isAffected(decodeTopic(topic)) && !isStored(id)
+      const jobs = page.filter(([, id, topic, , isOpen, hasTraces]) =>
+        (isOpen || hasTraces || topic.includes(":")) && isAffected(decodeTopic(topic)) && !isStored(id)
       );
-      runningId ??= jobs.find(([, , , , isRunning]) => isRunning)?.[1];
+      openId ??= jobs.find(([, , , , isOpen]) => isOpen)?.[1];
       yield () => jobs.forEach((job) => clearJob(sql, job));
     }
     for (let batch: number | undefined = 0; (batch = sql.getNumber(FIND_NEXT_BATCH, batch)) !== undefined;) {
@@ -114,7 +117,7 @@ export class JobTraces {
       yield () => {
         if (erased.length > 0) eraseBatchOutput(sql, number);
         // The next erasure needs these rows for what a running batch still prints.
-        if (runningId !== undefined) return;
+        if (openId !== undefined) return;
         for (const [id] of erased) sql.run("DELETE FROM batch_events WHERE batch = ? AND id = ?", number, id);
       };
     }
@@ -133,9 +136,9 @@ export class JobTraces {
     yield* rewriteRows(sql, "jobs", ALL_ROWS);
     yield* rewriteRows(sql, "batches", ALL_ROWS);
     yield* rewriteRows(sql, "outbox", ALL_ROWS);
-    if (runningId === undefined) return;
+    if (openId === undefined) return;
     throw new Error(
-      `the job ${runningId} is still running, and may print more; let it end or run ollie jobs cancel, and erase again`,
+      `the job ${openId} is still running or waiting; let it end or run ollie jobs cancel, and erase again`,
     );
   }
 }
@@ -143,10 +146,10 @@ export class JobTraces {
 function clearJob(sql: Sqlite, [number, id, topic, replacement]: ListedJob): void {
   sql.run("UPDATE jobs SET reason = '' WHERE number = ?", number);
   sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
-  // An unfinished job needs its topic for its lane. Of two jobs that get the same id, one stays in the history.
+  // Of two jobs that get the same id, one stays in the history.
   sql.run(
     `UPDATE OR REPLACE jobs SET id = ?, topic = ?, replacement = ?
-     WHERE number = ? AND state IN ('done', 'dead', 'cancelled', 'expired')`,
+     WHERE number = ? AND worker ISNULL AND lane ISNULL`,
     redactId(id),
     encodeTopic(redactTopic(decodeTopic(topic))),
     replacement ? redactId(replacement) : null,

@@ -197,12 +197,11 @@ test("a backup does not replace the bus that has gone on since", async (bus, cop
   await bus.publish("later", "", { due: FAR });
   await bus.close();
   await using swapped = new DirectoryBus(copy);
-  await assert.rejects(swapped.backup(`${cwd}/bus`), /is newer than the bus/);
-  // A copy by another program has no mark.
-  Deno.removeSync(`${copy}/is-backup`);
+  await assert.rejects(swapped.backup(`${cwd}/bus`), /that the bus lacks/);
   await bus.publish("a", "2");
   await bus.close();
-  await assert.rejects(swapped.backup(`${cwd}/bus`), /is newer than the bus/);
+  await swapped.publish("a", "later than all events of the bus", { key: "k" });
+  await assert.rejects(swapped.backup(`${cwd}/bus`), /that the bus lacks/);
   assert.deepEqual(await describe(`${cwd}/bus`), ["1", "2", "later"]);
 });
 
@@ -255,3 +254,21 @@ test(
     assert.deepEqual(await describe(copy), ["x2", "x3", "y"]);
   },
 );
+
+for (const removal of ["a prune", "their expiry", "a removal by age"]) {
+  test(
+    `a backup replaces a copy by another program whose events the bus has lost by ${removal}`,
+    async (bus, copy, cwd) => {
+      const first = await bus.publish("a", "first");
+      const second = await bus.publish("b", "second", removal === "their expiry" ? { ttlMs: 1 } : {});
+      await bus.identity();
+      await shell("cp -a bus copy", { cwd });
+      await bus.publish("a", "new");
+      if (removal === "a removal by age") {
+        for (const { id } of [first, second]) Deno.removeSync(`${cwd}/bus/events/${id}`);
+      } else await bus.prune(removal === "a prune" ? { filter: "b", maxBytes: 1 } : {});
+      await bus.backup(copy);
+      assert.deepEqual(await describe(copy), removal === "a removal by age" ? ["new"] : ["first", "new"]);
+    },
+  );
+}

@@ -1,6 +1,7 @@
 /** After a user's prune, no file has the removed payloads, or the command says why. */
 import assert from "node:assert/strict";
 import { openRawBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { redactId } from "../../../../lib/backends/store/erased_topics.ts";
 import { nameAt } from "../../../backends/directory/bus_files.ts";
 import { readTexts, runSql } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
@@ -66,7 +67,7 @@ for (
     assert.match(JSON.stringify(await bus.groups?.job?.("g", jobs[0].id)), /charging ann-secret/);
     await succeed(...ERASE, address);
     assert.equal(await findFiles("ann-secret", directory), "");
-    const [ann, bob] = await Promise.all(jobs.map(({ id }) => bus.groups?.job?.("g", id)));
+    const [ann, bob] = await Promise.all([redactId(jobs[0].id), jobs[1].id].map((id) => bus.groups?.job?.("g", id)));
     assert.deepEqual(ann?.attempts.map(({ status }) => status), ["failed", "done"]);
     assert.match(JSON.stringify(bob), /refused bob-secret.*charging bob-secret/);
   });
@@ -143,7 +144,7 @@ for (
     const job = await takeJob(jobs);
     const { code, stderr } = await ollie([...ERASE, "--force", address]);
     assert.equal(code, 1);
-    assert.match(stderr, /is still running, and may print more/);
+    assert.match(stderr, /is still running or waiting/);
     await job.fail("hunter");
     await succeed(...ERASE, address);
     assert.equal(await findFiles("hunter", directory), "");
