@@ -29,7 +29,7 @@ Deno.test("ollie pub loads a few files of the bundle", () => {
 });
 
 Deno.test("ollie sub loads a limited number of files of the bundle", () => {
-  // It has 106, with those that it imports only for other options.
+  // It has 108, with those that it imports only for other options.
   assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 110);
 });
 

@@ -3,14 +3,13 @@
  *
  * @module
  */
-import { backUpDirectory } from "../../backends/directory/backup/backup.ts";
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { backUpDatabase } from "../../backends/sqlite/backup.ts";
 import { DatabaseConnection } from "../../backends/sqlite/connection.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { getParentDirectory } from "../../platform/files/paths.ts";
-import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { inspectPath, resolveParentSegments } from "../../platform/files/trust.ts";
 import { OTHERS_WRITE } from "../../platform/files/writer.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -78,7 +77,8 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", "write");
   if (isDirectory) {
     using bar = new ProgressBar();
-    await backUpDirectory(new PinnedPath(location.path), target, (phase, done) => bar.show(phase, done, undefined));
+    await using bus = new DirectoryBus(location.path);
+    await bus.backup(target, (phase, done) => bar.show(phase, done, undefined));
   } else {
     await using resources = new AsyncDisposableStack();
     // A connection that may write enters `FILE-run`, which another user could redirect into the directory of the backup.
