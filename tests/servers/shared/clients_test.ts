@@ -11,7 +11,7 @@ import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { skipTime } from "../../support/turns.ts";
+import { skipTime, steppedClock } from "../../support/turns.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { PacketClient } from "../mqtt/packet_client.ts";
 
@@ -195,14 +195,18 @@ Deno.test("a replay, a stream and a poll that have not reached the end of the bu
   await servers.untilLag("camera.frame", published[1]);
 });
 
-Deno.test("a client that polls has no lag once it has the last event", async () => {
-  await using servers = await serveAll("sqlite:");
-  await servers.bus.publish("color", "red");
-  for (const query of ["replay=all&limit=1", "replay=latest&limit=1", "replay=latest&wait=5"]) {
-    assert.match(await (await fetch(`${servers.hub}/sub/color?${query}`)).text(), /red/);
-    assert.equal((await servers.find("color"))?.behindMs, 0, query);
-  }
-});
+for (const machine of ["an idle", "a busy"]) {
+  Deno.test(`a client that polls has no lag once it has the last event, on ${machine} machine`, async () => {
+    await using servers = await serveAll("sqlite:");
+    await servers.bus.publish("color", "red");
+    // If turns end often, the poll ends before its subscription has read on.
+    using _clock = steppedClock(machine === "a busy" ? 1 : 0);
+    for (const query of ["replay=all&limit=1", "replay=latest&limit=1", "replay=latest&wait=5", "replay=all&wait=5"]) {
+      assert.match(await (await fetch(`${servers.hub}/sub/color?${query}`)).text(), /red/);
+      assert.equal((await servers.find("color"))?.behindMs, 0, query);
+    }
+  });
+}
 
 Deno.test("a hub lists the group of a 9P worker", async () => {
   await using servers = await serveAll("sqlite:");
