@@ -35,8 +35,8 @@ failure, an earlier backup stays usable.
 The backup of a directory is a directory with the same owner and modes. A later run copies only the new files, and
 removes the pruned ones. The backup of a SQLite bus is one file, which only you can read.
 
-ollie refuses to replace another bus, its backup, or a copy with events that BUS never had. To restore a bus, and for other
-stores, see docs/operations/backup-and-upgrade.md.`,
+ollie refuses to replace another bus, its backup, or a copy with events that BUS never had. To restore a bus, and for
+other stores, see docs/operations/backup-and-upgrade.md.`,
   options,
   examples: [
     ["ollie backup /tmp/a /tmp/a-backup", "back up a directory"],

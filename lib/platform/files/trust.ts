@@ -121,7 +121,8 @@ export function isTrustedPath(path: string): boolean {
   return caller.trustedPaths?.some((trusted) => isWithin(normalizePath(path), trusted)) ?? false;
 }
 
-function isWithin(path: string, directory: string | undefined): boolean {
+/** Whether a path is a directory, or lies in it. Neither may have symbolic links. */
+export function isWithin(path: string, directory: string | undefined): boolean {
   return directory !== undefined && `${path}/`.startsWith(`${directory}/`);
 }
 

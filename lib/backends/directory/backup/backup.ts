@@ -48,7 +48,7 @@ import { checkUnused, claimTarget, DATABASES } from "./target.ts";
 const SIDECAR_DIRECTORIES = ["headers", "via"] as const;
 
 /** Receives the number of the files that a step has passed. */
-export type BackupProgress = (phase: "copying" | "cleaning", done: number) => void;
+type BackupProgress = (phase: "copying" | "cleaning", done: number) => void;
 
 /**
  * Implements `backup` of a directory.

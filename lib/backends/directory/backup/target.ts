@@ -5,7 +5,7 @@
  */
 import { isExpired } from "../../../core/event/headers.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
-import { createCheckedDirectories } from "../../../platform/files/trust.ts";
+import { createCheckedDirectories, isWithin } from "../../../platform/files/trust.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { createNewerTargetRefusal, createOtherBusRefusal, createRefusal } from "../../store/backup_refusal.ts";
 import { isEventName, parseNameTime } from "../../store/event_name.ts";
@@ -30,7 +30,7 @@ const IN_USE_REASON = "a program or another backup has it open, or it is read-on
  * @param path the directory, without symbolic links
  */
 export async function claimTarget(busPath: string, path: string): Promise<Disposable> {
-  if (`${busPath}/`.startsWith(`${path}/`) || path.startsWith(`${busPath}/`)) {
+  if (isWithin(busPath, path) || isWithin(path, busPath)) {
     throw createRefusal("that is the bus, lies in it, or contains it; name a directory beside it");
   }
   if (lstatIfExists(path)?.isDirectory === false) throw createRefusal("that is not a directory; name a new one");

@@ -202,11 +202,13 @@ function readCursorText(file: OpenFile): string {
 /** Prepares a cursor for a thread that will be confined, and can then neither create nor replace the file. */
 export async function reserveCursorFile(path: string): Promise<void> {
   const file = await openLocked(path, 0);
+  if (file === undefined) return writeLocked(path, RESERVED_TEXT, choosePermissions(path), "create").close();
+  const text = tryOrUndefined(() => readCursorText(file));
   // Another file must stay as it is. The confined thread reports it.
-  const text = file === undefined ? "" : tryOrUndefined(() => readCursorText(file));
-  if (file !== undefined && text !== "") return (text === undefined ? file : breakHardLink(path, file)).close();
-  using _unused = file;
-  writeLocked(path, RESERVED_TEXT, choosePermissions(path), file === undefined ? "create" : "replace").close();
+  if (text === undefined) return file.close();
+  if (text !== "") return breakHardLink(path, file).close();
+  using _emptyFile = file;
+  writeLocked(path, RESERVED_TEXT, choosePermissions(path), "replace").close();
 }
 
 /**

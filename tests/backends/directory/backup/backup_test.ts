@@ -162,6 +162,13 @@ test("a backup has the event that the ledger of a killed publisher has accepted"
   assert.deepEqual(await describe(copy), ["x1"]);
 });
 
+test("a backup keeps the marker that declares its bus local", async (bus, copy, cwd) => {
+  await bus.publish("a", "x");
+  Deno.writeTextFileSync(`${cwd}/bus/.ollie-local`, "");
+  await bus.backup(copy);
+  assert(exists(`${copy}/.ollie-local`));
+});
+
 test("a backup brings a copy by cp -a up to date, which has the logs of its databases", async (bus, copy, cwd) => {
   await bus.publish("a", "1", { key: "k" });
   await readTexts(bus);
