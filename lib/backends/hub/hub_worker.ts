@@ -205,7 +205,9 @@ export class HubWorker implements ClientObserver {
     if (message.type === "__job" && message.payload.group === this.group) {
       return this.#receiveJob(message.payload, message.text);
     }
-    if (message.type === "__idle" && message.payload.group === this.group) return this.jobs.markIdle();
+    if (message.type === "__idle" && message.payload.group === this.group) {
+      return this.jobs.markIdle(message.payload.blocked);
+    }
     if (message.type !== "__cancelled" && message.type !== "__lost") return;
     // The worker may have answered it meanwhile.
     const job = this.#activeJobs.get(message.payload.job);
@@ -231,7 +233,7 @@ export class HubWorker implements ClientObserver {
           attempt,
           signal: job.abortController.signal,
           answer: (answer) => this.#settleJob(job, answer),
-          extend: () => this.#sendAction(job, { type: "extend" }),
+          extend: (held) => this.#sendAction(job, { type: "extend", held }),
           log: (output) => this.#sendOutput(job, output),
         }),
       );

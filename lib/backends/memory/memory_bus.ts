@@ -115,7 +115,7 @@ export class MemoryBus extends AbstractBus {
     this.tap = new Tap(this.#backlog);
     this.#host = new MemoryHost(this.#backlog, (topic, payload) => this.publish(topic, payload));
     this.#workers = new Workers(this.#host);
-    this.groups = new StoredGroups(this.#host);
+    this.groups = new StoredGroups(this.#host, () => this.#schedules.listOverdueTopics());
     this.#clock = createIncreasingClock(options.clock ?? systemClock);
     this.#keys = new RecentKeys(this.#backlog.maxQueueBytes, this.#clock);
     this.later = this.#schedules = new Schedules({

@@ -175,6 +175,17 @@ export class NatsDelayedEvents implements DelayedEvents {
     });
   }
 
+  /** Returns the topics of the events that the server has found due, and has yet to copy into the stream of the bus. */
+  async listOverdueTopics(): Promise<readonly string[]> {
+    const side = this.isSupported ? await this.#sideStream.open(false) : undefined;
+    if (side === undefined) return [];
+    const prefix = `${side.stream.prefix}.due.event.${this.#busStream.prefix}`;
+    const { manager, name } = side.stream;
+    const { state } = await side.stream.request(() => manager.streams.info(name, { subjects_filter: `${prefix}.>` }));
+    return Object.entries(state.subjects ?? {})
+      .flatMap(([subject, count]) => Array<string>(count).fill(subjectToTopic(prefix, subject)));
+  }
+
   /** Returns the result of an event whose schedule the server has published, or is about to. */
   async #findRepeat(event: NewEvent, due: string): Promise<Published | undefined> {
     const id = deriveScheduleId(event.topic, event.payload, event.options);

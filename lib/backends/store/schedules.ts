@@ -94,6 +94,8 @@ export interface ScheduleHost {
   openForScheduler(): Promise<Sqlite | undefined>;
   /** Ends the mark of a restored backup, so that subscribers publish its due events. Returns whether there was one. */
   activateBackup?(): Promise<boolean>;
+  /** Returns the topic of each event that has left its schedule, but is not among the stored events yet. */
+  listStagedTopics?(sql: Sqlite): string[];
   /** Throws if an event has left its schedule, but is not among the stored events yet. */
   checkPublished?(): void;
   /** Runs a change that needs no further space, in a transaction. */
@@ -192,6 +194,17 @@ export class Schedules implements DelayedEvents {
     });
     for (const error of unreadable.values()) throw error;
     return ids;
+  }
+
+  /** Returns the topic of each event that is due, but not among the stored events yet. */
+  async listOverdueTopics(): Promise<readonly string[]> {
+    return await this.#use("list", (sql) => {
+      const rows = sql.allArrays<[string]>(
+        "SELECT topic FROM schedules WHERE due <= ?",
+        formatTime(this.#host.clock()),
+      );
+      return [...rows.flat(), ...this.#host.listStagedTopics?.(sql) ?? []];
+    }) ?? [];
   }
 
   /** Puts a restored backup to use, as a server, retention and `ollie tick` do. Its first write would, too. */

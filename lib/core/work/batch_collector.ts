@@ -2,6 +2,8 @@
  * Collects the jobs of a worker into batches. The group hands out each job by its usual rules. So a batch has only jobs
  * that may run at the same time, and each of them has its own lease.
  *
+ * A batch that fills at once begins at once. The jobs of any other are held, so the group decides again at their start.
+ *
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -51,8 +53,8 @@ export function checkBatchLimits(group: string, { size }: BatchLimits, concurren
 }
 
 /**
- * Returns the settings with which a worker of batches joins its group. A kill costs each of its jobs an attempt, also
- * those that only waited. So the group must allow a second attempt, which runs alone. The worker still applies the
+ * Returns the settings with which a worker of batches joins its group. A kill costs each job of a batch an attempt,
+ * also the good ones. So the group must allow a second attempt, which runs alone. The worker still applies the
  * user's `retries` to the failures that it sees.
  */
 export function toBatchSettings<Settings extends WorkerSettings>(settings: Settings): Settings {
@@ -122,7 +124,12 @@ export class BatchCollector {
 
   #update(): void {
     const { closing } = this.#receiver;
-    while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && this.#isDue()) this.#begin(this.#takeBatch());
+    while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && this.#isFull) this.#begin(this.#takeBatch());
+    if (this.hasJobs && (this.#freeSlots === 0 || this.#hasWaited || this.#isIdle)) {
+      const heldCount = this.#collected.findLastIndex(({ isHeld }) => isHeld) + 1;
+      for (const job of this.#collected.slice(heldCount)) job.hold();
+      if (this.#freeSlots > 0 && !this.#mayGrow) this.#begin(this.#takeBatch());
+    }
     if (this.#freeSlots > 0 && !closing.aborted) this.#requestJobs();
     else this.#withdrawRequests();
   }
@@ -132,12 +139,18 @@ export class BatchCollector {
     this.#receiver.onBatch(jobs);
   }
 
-  #isDue(): boolean {
-    const { length } = this.#collected;
-    if (length >= this.#limits.size || this.#collectedBytes >= MAX_BATCH_BYTES) return true;
+  get #isFull(): boolean {
+    return this.#collected.length >= this.#limits.size || this.#collectedBytes >= MAX_BATCH_BYTES;
+  }
+
+  get #isIdle(): boolean {
     // Until the counts are equal, some jobs are on their way from the source to this collector.
-    const isIdle = this.#source !== undefined && this.#source.isIdle && this.#source.demand === this.#requestedCount;
-    return length > 0 && (this.#hasWaited || (this.#drainCount > 0 && isIdle));
+    return this.#source !== undefined && this.#source.isIdle && this.#source.demand === this.#requestedCount;
+  }
+
+  /** Whether to wait for further jobs, while the group has none ready. */
+  get #mayGrow(): boolean {
+    return !this.#hasWaited && this.#drainCount === 0 && !this.#source?.isBlocked;
   }
 
   #takeBatch(): RawJob[] {

@@ -143,9 +143,16 @@ const NAME: Syntax<string> = {
 };
 
 /** The arguments of the actions on a job. */
-export const ACTION_FIELDS: FieldTable<
-  { delayMs: number; reason: string; text: string; skipped: number; batch: string; leaseMs: number; secret: string }
-> = {
+export const ACTION_FIELDS: FieldTable<{
+  delayMs: number;
+  reason: string;
+  text: string;
+  skipped: number;
+  batch: string;
+  leaseMs: number;
+  secret: string;
+  held: boolean;
+}> = {
   delayMs: ["delay", DURATION],
   reason: ["reason", createStringSyntax()],
   text: ["text", createStringSyntax()],
@@ -153,6 +160,7 @@ export const ACTION_FIELDS: FieldTable<
   batch: ["batch", NAME],
   leaseMs: ["lease", createDurationSyntax("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
   secret: ["secret", NAME],
+  held: ["held", BOOLEAN],
 };
 
 /** The names of a worker's options. */
@@ -179,7 +187,7 @@ export function formatWorkOptions(options: RawWorkOptions): Record<string, strin
  */
 export function parseJobAction<Type extends JobAction["type"]>(type: Type, fields: Fields): JobAction & { type: Type };
 export function parseJobAction(type: JobAction["type"], fields: Fields): JobAction {
-  const { delayMs, reason, text, skipped = 0, batch, leaseMs, secret } = parseFields(fields, ACTION_FIELDS);
+  const { delayMs, reason, text, skipped = 0, batch, leaseMs, secret, held } = parseFields(fields, ACTION_FIELDS);
   const throwMissing = (name: string): never => {
     throw fields.refuse(name, "is missing");
   };
@@ -187,7 +195,7 @@ export function parseJobAction(type: JobAction["type"], fields: Fields): JobActi
     case "log":
       return { type, text: text ?? throwMissing("text"), skipped, ...batch && { batch } };
     case "extend":
-      return { type, leaseMs };
+      return { type, leaseMs, held };
     case "lease":
       return { type, leaseMs: leaseMs ?? throwMissing("lease"), secret: secret || throwMissing("secret") };
     default:

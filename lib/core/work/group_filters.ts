@@ -8,7 +8,7 @@ import { toSingleLine } from "../../platform/encoding/printable.ts";
 import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
 import { filterCovers } from "../filter/filter.ts";
 import { asksForAnnouncements, compileSelector } from "./announcements.ts";
-import type { GroupStatus, JobState, JobStatus, WorkerStatus, WorkGroups } from "./work.ts";
+import type { GroupStatus, WorkerStatus } from "./work.ts";
 
 /** Maximum number of filters of a group, and of a worker. */
 export const MAX_GROUP_FILTERS = 100;
@@ -93,35 +93,8 @@ export function findUnserved(
   return unserved.length === 0 ? {} : { unserved };
 }
 
-/**
- * Lists the jobs of a group that a worker may take.
- *
- * @param filters the worker's filters; `undefined` stands for those of the group
- */
-export async function listMatchingJobs(
-  groups: WorkGroups,
-  name: string,
-  filters: readonly string[] | undefined,
-  states: readonly JobState[],
-): Promise<readonly JobStatus[]> {
-  const jobs = await groups.jobs(name, states);
-  if (filters === undefined) return jobs;
-  const isSelected = compileSelector({ name, filters });
-  return jobs.filter(({ topic }) => isSelected(topic));
-}
-
-/**
- * Counts the waiting, running and retrying jobs that a worker may take.
- *
- * @param group the group's status, as `groups` has just listed it
- * @param filters the worker's filters; `undefined` stands for those of the group
- */
-export async function countUnfinishedJobs(
-  groups: WorkGroups,
-  group: GroupStatus,
-  filters: readonly string[] | undefined,
-): Promise<number> {
-  const count = group.jobs.waiting + group.jobs.running + group.jobs.retrying;
-  if (count === 0 || filters === undefined || selectUncovered(group.filters, filters).length === 0) return count;
-  return (await listMatchingJobs(groups, group.name, filters, ["waiting", "running", "retrying"])).length;
+/** Returns {@linkcode GroupStatus.overdue}, as a part of a status. `topics` has the topic of each overdue event. */
+export function countOverdue(group: NamedFilters, topics: readonly string[]): Pick<GroupStatus, "overdue"> {
+  const overdue = topics.length === 0 ? 0 : topics.filter(compileSelector(group)).length;
+  return overdue === 0 ? {} : { overdue };
 }

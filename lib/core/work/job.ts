@@ -55,8 +55,11 @@ export interface JobOutput {
 /** An action on a job: an answer, a request for more time, or more output. */
 export type JobAction =
   | JobAnswer
-  /** Restarts the acknowledgement timeout. `leaseMs` changes the length of a lease. */
-  | { readonly type: "extend"; readonly leaseMs?: number | undefined }
+  /**
+   * Restarts the acknowledgement timeout. `leaseMs` changes the length of a lease. `held` is `true` for
+   * {@linkcode RawJob.hold}, and `false` for {@linkcode RawJob.start}.
+   */
+  | { readonly type: "extend"; readonly leaseMs?: number | undefined; readonly held?: boolean | undefined }
   | ({ readonly type: "log" } & JobOutput);
 
 /** An action of the holder of a lease. */
@@ -146,8 +149,13 @@ export interface JobOwner {
   readonly signal: AbortSignal;
   /** Records an answer. Rejects if the group could not record it. */
   answer(answer: JobAnswer): Promise<void>;
-  /** Restarts the acknowledgement timeout, on a backend that has one. */
-  extend(): Promise<void>;
+  /**
+   * Restarts the acknowledgement timeout, on a backend that has one.
+   *
+   * @param held whether the worker only holds the job from now on. If the group takes the job back instead, this aborts
+   *   `signal` and rejects
+   */
+  extend(held?: boolean): Promise<void>;
   /**
    * Records more output. Calls of this and of `answer` take effect in their order, although the caller does not wait
    * between them. A bus that keeps no output lacks this method.
@@ -182,11 +190,11 @@ export class RawJob extends RawEvent {
   #answered: { readonly answer: JobAnswer; readonly recorded: Promise<void> } | undefined;
   /** Log output not yet sent to the group. */
   #pendingOutput = NO_OUTPUT;
-  /** The name of the batch whose output this job shares. */
   #batch: string | undefined;
   /** Set while a log flush is scheduled or in flight. */
   #logTimer: Timer | undefined;
   #mayRetry = true;
+  #isHeld = false;
 
   /** Creates a job. A custom backend calls this to deliver one. */
   constructor(event: EventParts, owner: JobOwner) {
@@ -216,6 +224,16 @@ export class RawJob extends RawEvent {
   /** The answer that this worker has given, unless the group has failed to record it. */
   get answer(): JobAnswer | undefined {
     return this.#answered?.answer;
+  }
+
+  /** Whether the job must wait for {@linkcode RawJob.start}. */
+  get isHeld(): boolean {
+    return this.#isHeld;
+  }
+
+  /** The name of the batch whose output this job shares. */
+  get batch(): string | undefined {
+    return this.#batch;
   }
 
   /**
@@ -275,7 +293,28 @@ export class RawJob extends RawEvent {
    */
   perform(action: JobAction): Promise<void> {
     if (action.type === "log") return Promise.resolve(this.#addOutput(action));
-    return action.type === "extend" ? this.extend() : this.#answer(action);
+    if (action.type !== "extend") return this.#answer(action);
+    // The group drops the output of a job that it has taken back.
+    if (action.held) this.#flushEarly();
+    return this.#owner.extend(action.held);
+  }
+
+  /**
+   * Records that the worker keeps this job without running it, as for a later batch. The job then counts as waiting: a
+   * cancellation ends it at once, and the loss of its worker costs it no attempt.
+   */
+  hold(): void {
+    this.#isHeld = true;
+    // `start` meets the same failure.
+    this.perform({ type: "extend", held: true }).catch(() => {});
+  }
+
+  /**
+   * Asks the group whether a held job may run. A paused group refuses that, and takes the job back. The job stays
+   * held unless the group has agreed.
+   */
+  async start(): Promise<void> {
+    this.#isHeld = await this.#owner.extend(false).then(() => false, () => true);
   }
 
   /** Returns this job without its payload, to keep while a client handles it. Answer only one of the two. */
@@ -307,6 +346,12 @@ export class RawJob extends RawEvent {
     await this.#flush();
     this.#logTimer = undefined;
     if (this.#pendingOutput !== NO_OUTPUT && this.#answered === undefined) this.#scheduleFlush();
+  }
+
+  #flushEarly(): void {
+    realTime.clearTimeout(this.#logTimer);
+    this.#logTimer = undefined;
+    this.#flush();
   }
 
   #flush(): Promise<void> | undefined {
@@ -341,9 +386,7 @@ export class RawJob extends RawEvent {
         new BusError("conflict", markPublic(`cannot answer the job ${id} with "${answer.type}": ${reason}`)),
       );
     }
-    realTime.clearTimeout(this.#logTimer);
-    this.#logTimer = undefined;
-    this.#flush();
+    this.#flushEarly();
     const recorded = this.#owner.answer(answer).catch((error) => {
       this.#answered = undefined;
       throw error;
@@ -353,12 +396,15 @@ export class RawJob extends RawEvent {
   }
 }
 
-/** Returns the function that adds output to all jobs of a batch. Their group stores it once. */
+/**
+ * Returns the function that adds output to all jobs of a batch. Their group stores it once. The parts of a failed batch
+ * continue its output.
+ */
 export function createBatchLog([first, ...others]: readonly RawJob[]): (output: JobOutput) => void {
   let batch: string | undefined;
   return ({ text, skipped }) => {
     const isFirst = batch === undefined;
-    batch ??= crypto.randomUUID();
+    batch ??= first.batch ?? crypto.randomUUID();
     first.perform({ type: "log", text, skipped, batch });
     if (isFirst) { for (const job of others) job.perform({ type: "log", ...NO_OUTPUT, batch }); }
   };

@@ -11,6 +11,7 @@ import { realTime } from "../../platform/time/clock.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
 import { BatchCollector, type BatchLimits } from "./batch_collector.ts";
+import type { DrainStatus } from "./drain.ts";
 import { runHandlerInTurn } from "./handler_turns.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
 import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
@@ -20,6 +21,9 @@ const DRAIN_POLL_RANGE_MS = [5, 500] as const;
 
 /** Minimum time between two such checks, as a multiple of the time that one takes. Each counts the whole backlog. */
 const DRAIN_PAUSE_FACTOR = 10;
+
+/** Number of jobs in a row that must fail alone until the rest of their batch runs alone, too. */
+const FAILURES_OF_AN_OUTAGE = 2;
 
 const RELEASE = { type: "release" } as const;
 
@@ -32,12 +36,9 @@ export interface JobResult {
   readonly publicReason?: string;
 }
 
-/** The result of a check whether a group is drained: the number of a worker's jobs that are left, or that are dead. */
-export type DrainStatus = { readonly unfinished: number } | { readonly dead: number };
-
 /** The batches of a {@linkcode JobWorker}. */
 export interface BatchOptions extends BatchLimits {
-  /** Handles several jobs. `done` and `release` answer them all. After any other answer, each runs alone. */
+  /** Handles several jobs. `done` and `release` answer them all. After any other answer, each half runs again. */
   handle(jobs: readonly RawJob[], closing: AbortSignal): Promise<JobAnswer>;
 }
 
@@ -185,21 +186,44 @@ export class JobWorker {
     await this.#recordAnswer(job, answer);
   }
 
-  /** Runs a batch. If that fails, it runs each job alone in the same attempt, so that only the bad ones fail. */
+  /**
+   * Runs a batch. If that fails, it runs its halves in the same attempt, until the bad jobs are alone. Halving would
+   * double the calls if all jobs fail. So it skips the larger parts during an outage, until a job succeeds.
+   */
   async #answerBatch(jobs: readonly RawJob[], batch: BatchOptions): Promise<void> {
     // See `toBatchSettings`.
     if (this.#options.retries === 0) jobs.forEach((job) => job.forbidRetry());
-    const [together, answer] = await this.#callHandler(jobs, async (): Promise<[RawJob[], JobAnswer]> => {
-      const runnable = jobs.filter((job) => this.#mayRun(job));
-      return runnable.length > 1 ? [runnable, await batch.handle(runnable, this.#closing.signal)] : [[], RELEASE];
-    });
-    const answered = new Set(answer.type === "done" || answer.type === "release" ? together : []);
-    const recorded = Array.from(answered, (job) => this.#recordAnswer(job, answer));
-    for (const job of jobs.filter((job) => !answered.has(job))) {
-      recorded.push(this.#recordAnswer(job, (await this.#callHandler(job, this.#handleJob)).answer));
+    const recorded: Promise<void>[] = [];
+    const parts = [jobs];
+    for (let part, failures = 0; (part = parts.pop()) !== undefined;) {
+      if (part.length > 1 && failures >= FAILURES_OF_AN_OUTAGE) {
+        parts.push(...splitInHalves(part).reverse());
+        continue;
+      }
+      const { ran, answer } = await this.#runPart(part, batch);
+      const isSplit = ran.size > 1 && answer.type !== "done" && answer.type !== "release";
+      const remaining: RawJob[] = [];
+      for (const job of part) {
+        if (isSplit && this.#mayRun(job)) remaining.push(job);
+        else recorded.push(this.#recordAnswer(job, ran.has(job) && !isSplit ? answer : RELEASE));
+      }
+      remaining.forEach((job) => job.hold());
+      if (remaining.length > 0) parts.push(...splitInHalves(remaining).reverse());
+      failures = answer.type === "done" ? 0 : failures + Number(ran.size === 1);
     }
     this.#takeJob();
     await Promise.all(recorded);
+  }
+
+  /** Runs those of some jobs that may run. Returns them, and their answer. */
+  async #runPart(jobs: readonly RawJob[], batch: BatchOptions): Promise<{ ran: Set<RawJob>; answer: JobAnswer }> {
+    if (!this.isClosing) await Promise.all(jobs.flatMap((job) => job.isHeld ? job.start() : []));
+    return await this.#callHandler(jobs, async () => {
+      const runnable = jobs.filter((job) => this.#mayRun(job));
+      const ran = new Set(runnable);
+      if (runnable.length > 1) return { ran, answer: await batch.handle(runnable, this.#closing.signal) };
+      return { ran, answer: runnable.length === 0 ? RELEASE : (await this.#handleJob(runnable[0])).answer };
+    });
   }
 
   #callHandler<Input, Result>(input: Input, handle: (input: Input) => Result | Promise<Result>): Promise<Result> {
@@ -212,7 +236,7 @@ export class JobWorker {
 
   #mayRun(job: RawJob): boolean {
     // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
-    return !(this.#closing.signal.aborted || job.signal.aborted || isExpired(job)) && job.answer === undefined;
+    return !(this.isClosing || job.signal.aborted || job.isHeld || isExpired(job)) && job.answer === undefined;
   }
 
   async #recordAnswer(job: RawJob, answer: JobAnswer): Promise<void> {
@@ -244,6 +268,11 @@ export class JobWorker {
       return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } });
     }
   }
+}
+
+function splitInHalves<Item>(items: readonly Item[]): Item[][] {
+  const middle = Math.ceil(items.length / 2);
+  return [items.slice(0, middle), items.slice(middle)];
 }
 
 /** Lets a drain outlast an outage, as its worker does. */

@@ -46,6 +46,7 @@ export class WorkerJobs implements Jobs {
   /** The length of that list at which those are removed. It doubles, since a batch may have thousands of jobs. */
   #sweepLength = 0;
   #isIdle = false;
+  #isBlocked = false;
   readonly #prefetched: RawJob[] = [];
   readonly #pendingReads: PendingRead<RawJob>[] = [];
   readonly #cancelled = new AbortController();
@@ -79,10 +80,16 @@ export class WorkerJobs implements Jobs {
     return this.#isIdle;
   }
 
+  /** Whether the group is idle since its further jobs wait for running or held ones, or for the end of a pause. */
+  get isBlocked(): boolean {
+    return this.#isIdle && this.#isBlocked;
+  }
+
   /** Records that the group has no further job ready. */
-  markIdle(): void {
-    if (this.#isIdle) return;
+  markIdle(isBlocked = false): void {
+    if (this.#isIdle && this.#isBlocked === isBlocked) return;
     this.#isIdle = true;
+    this.#isBlocked = isBlocked;
     if (this.demand > 0) this.onIdle?.();
   }
 

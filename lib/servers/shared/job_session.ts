@@ -93,8 +93,9 @@ export class JobSession {
   }
 
   /** Sets the function that is called when {@linkcode take} waits, and the group has no further job ready. */
-  watchIdle(onIdle: () => void): void {
-    if (this.#jobs instanceof WorkerJobs) this.#jobs.onIdle = onIdle;
+  watchIdle(onIdle: (isBlocked: boolean) => void): void {
+    const jobs = this.#jobs;
+    if (jobs instanceof WorkerJobs) jobs.onIdle = () => onIdle(jobs.isBlocked);
   }
 
   /** Whether the session holds a job. */

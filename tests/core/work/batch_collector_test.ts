@@ -34,6 +34,11 @@ async function publishNumbers(bus: OpenedBus, count: number, toTopic = (_: numbe
   return results.map(({ id }) => id);
 }
 
+async function untilHeld(bus: OpenedBus, count: number): Promise<void> {
+  const listHeld = async () => (await bus.jobs.jobs("g", ["waiting"])).filter(({ worker }) => worker !== undefined);
+  await until(`${count} jobs that a worker holds`, async () => (await listHeld()).length === count);
+}
+
 /** Drains the group, and returns the values of each call of the handler. */
 async function drain(bus: OpenedBus, options: BatchWorkOptions, handle: (jobs: Job[]) => unknown = () => {}) {
   const calls: unknown[][] = [];
@@ -72,9 +77,83 @@ test("one bad job of a batch dies alone, even without retries", async (bus) => {
   const result = await drain(bus, { retries: 0, onError: (_, job) => errors.push(job.detail) }, (jobs) => {
     if (jobs.some(({ detail }) => detail === 1)) throw new Error("bad");
   });
-  assert.deepEqual([result, errors], [{ calls: [[0, 1, 2], [0], [1], [2]], dead: 1 }, [1]]);
+  assert.deepEqual([result, errors], [{ calls: [[0, 1, 2], [0, 1], [0], [1], [2]], dead: 1 }, [1]]);
   assert.equal((await bus.jobs.list())[0].done, 2);
 });
+
+test("a failed batch is halved until its bad job is alone", async (bus) => {
+  await publishNumbers(bus, 500);
+  const { calls, dead } = await drain(bus, { batchSize: 500, retries: 0 }, (jobs) => {
+    assert(jobs.every(({ detail }) => detail !== 333));
+  });
+  assert.deepEqual([calls.length, dead, (await bus.jobs.list())[0].done], [19, 1, 499]);
+});
+
+test("in an outage, the jobs of a failed batch run alone until one succeeds", async (bus) => {
+  await publishNumbers(bus, 32);
+  const { calls, dead } = await drain(bus, { retries: 0 }, ([first]) => assert(Number(first.detail) >= 9));
+  const sizes = calls.map(({ length }) => length);
+  assert.deepEqual([sizes, dead], [[32, 16, 8, 4, 2, ...Array(10).fill(1), 2, 4, 16], 9]);
+});
+
+for (const wait of ["fails", "waits to be full"]) {
+  test(`a paused group takes its jobs back from a batch that ${wait}`, async (bus) => {
+    await publishNumbers(bus, 4);
+    let callCount = 0;
+    await using worker = bus.workInBatches("g", ">", async () => {
+      if (++callCount === 1 && wait === "fails") await bus.jobs.pause("g").then(() => assert.fail());
+    }, { batchSize: wait === "fails" ? 4 : 5, batchWaitMs: FOR_EVER, retries: 0 });
+    if (wait !== "fails") await untilHeld(bus, 4).then(() => bus.jobs.pause("g"));
+    const drained = worker.drain();
+    await until("the pause", async () => (await bus.jobs.list())[0].paused);
+    await until("jobs without a worker", async () => (await bus.jobs.jobs("g")).every(({ worker }) => !worker));
+    assert.deepEqual([callCount, (await bus.jobs.list())[0].jobs.waiting], [Number(wait === "fails"), 4]);
+    await bus.jobs.resume("g");
+    assert.deepEqual(await drained, { dead: 0 });
+  });
+}
+
+test("a cancellation ends a held job at once, and marks a running one", async (bus) => {
+  const ids = await publishNumbers(bus, 4);
+  const listed: unknown[] = [];
+  const { calls } = await drain(bus, {}, async ({ length }) => {
+    assert(length < 4);
+    if (length < 2) return;
+    await bus.jobs.cancel("g", [ids[0], ids[3]]);
+    const jobs = await bus.jobs.jobs("g", ["waiting", "running", "cancelled"]);
+    listed.push(...jobs.map(({ state, cancelling }) => cancelling ? `${state}, cancelling` : state));
+  });
+  assert.deepEqual(listed, ["running, cancelling", "running", "waiting", "cancelled"]);
+  assert.deepEqual(calls, [[0, 1, 2, 3], [0, 1], [2]]);
+});
+
+test("a held job that is cancelled and retried runs once", async (bus) => {
+  const ids = await publishNumbers(bus, 2);
+  const values: unknown[] = [];
+  const handle = (jobs: Job[]) => values.push(...jobs.map(({ detail }) => detail));
+  await using worker = bus.workInBatches("g", ">", handle, { batchWaitMs: FOR_EVER });
+  await untilHeld(bus, 2);
+  await bus.jobs.cancel("g", [ids[0]]);
+  await bus.jobs.retry("g", [ids[0]]);
+  await untilHeld(bus, 2);
+  await worker.drain();
+  assert.deepEqual(values, [1, 0]);
+});
+
+for (const rule of [{ order: "topic" }, { limit: 1 }, { limitPerId: 1 }] as const) {
+  test(`with ${JSON.stringify(rule)}, a batch does not wait for the jobs that wait for it`, async (bus) => {
+    const creator = bus.work("g", ">", () => {}, rule);
+    await creator.ready;
+    await creator.close();
+    await publishNumbers(bus, 4);
+    const values: unknown[] = [];
+    const handle = ([{ detail }]: Job[]) => values.push(detail);
+    await using _worker = bus.workInBatches("g", ">", handle, { ...rule, batchWaitMs: FOR_EVER });
+    await until("three jobs", () => values.length >= 3);
+    // Other topics can still join the last job, unless the limit is reached.
+    if (!("limit" in rule)) await untilHeld(bus, 1);
+  });
+}
 
 test("the jobs of a batch that times out run alone in their first attempt", async (bus) => {
   await publishNumbers(bus, 2);
@@ -139,7 +218,7 @@ test("a worker whose batch runs leaves further jobs to the others", async (bus) 
 test("a worker that closes gives back the jobs that wait for their batch, at no cost", async (bus) => {
   await publishNumbers(bus, 3);
   const worker = bus.workInBatches("g", ">", () => assert.fail(), { batchWaitMs: FOR_EVER });
-  await until("three jobs that are taken", async () => (await bus.jobs.list())[0].jobs.running === 3);
+  await untilHeld(bus, 3);
   await worker.close();
   const jobs = await bus.jobs.jobs("g");
   assert.deepEqual(jobs.map(({ state, failures }) => `${state} ${failures}`), Array(3).fill("waiting 0"));
@@ -202,7 +281,7 @@ function startCollector(limits: BatchLimits) {
   /** Hands out a job for each letter, all at once, and lets the collector react. */
   async function deliver(ids: string, { bytes = 1, attempt = 1 } = {}) {
     assert(jobs.demand >= ids.length, `the collector asks for ${jobs.demand} jobs, too few for ${ids}`);
-    for (const id of ids) jobs.deliver({ id, attempt, payload: { length: bytes } } as RawJob);
+    for (const id of ids) jobs.deliver({ id, attempt, payload: { length: bytes }, hold() {} } as RawJob);
     await setImmediate();
   }
   const endWait = () => [...waits][0].end();

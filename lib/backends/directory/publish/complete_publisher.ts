@@ -81,6 +81,7 @@ export class CompletePublisher extends DirectoryPublisher {
         if (opened !== undefined) await staged.finish();
         return opened?.sql;
       },
+      listStagedTopics: (sql) => staged.listTopics(sql),
       checkPublished: () => staged.checkFinished(),
       async change(change) {
         const opened = await database.create();

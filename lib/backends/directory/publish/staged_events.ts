@@ -18,7 +18,7 @@ import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
 import { findOriginal, isCopy, recordOrigin } from "../../store/copies.ts";
-import { isEventName, parseNameTime } from "../../store/event_name.ts";
+import { isEventName, parseNameTime, parseNameTopic } from "../../store/event_name.ts";
 import { Ledger } from "../../store/ledger.ts";
 import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
@@ -104,10 +104,9 @@ export class StagedEvents implements BatchLedger {
   #decideAll(sql: Sqlite, writes: readonly StagedWrite[], staged: StagedFile[]): Decision[] {
     const producers = new Producers(sql);
     const ledger = new Ledger(sql, this.#clock, parseNameTime, producers);
-    const listStaged = () => sql.allArrays<[string]>("SELECT files FROM staged").flat().flatMap(parseFiles);
     const stored = openStoredEvents(
       this.#database.bus.path,
-      (id) => [...staged, ...listStaged()].some(([name]) => name === id),
+      (id) => [...staged, ...listStagedFiles(sql)].some(([name]) => name === id),
     );
     const decisions = writes.map(({ event: { entry }, name, file }) => {
       const count = staged.length;
@@ -157,6 +156,13 @@ export class StagedEvents implements BatchLedger {
     }
   }
 
+  /** Returns the topics of the accepted files that wait for their rename. */
+  listTopics(sql: Sqlite): string[] {
+    const { path } = this.#database.bus;
+    const isWaiting = (name: string) => !statEvent(path, name) && lstatIfExists(`${path}/tmp/${name}`);
+    return listStagedFiles(sql).flatMap(([name]) => isWaiting(name) ? parseNameTopic(name) : []);
+  }
+
   /** Renames the files of the batches before one. Returns the rows that have no file left, and the other files. */
   #renameAll(sql: Sqlite, beforeId = Number.MAX_SAFE_INTEGER) {
     const finished: StagedRow[] = [];
@@ -196,6 +202,10 @@ export class StagedEvents implements BatchLedger {
 /** Identifies the content of a file. */
 function formatVersion({ size, mtime }: FileInfo): string {
   return `${size} ${Math.floor((mtime?.getTime() ?? 0) / 1000)}`;
+}
+
+function listStagedFiles(sql: Sqlite): StagedFile[] {
+  return sql.allArrays<[string]>("SELECT files FROM staged").flat().flatMap(parseFiles);
 }
 
 /** Parses the column `files`. A name that is not an event's could lead out of the directory. */

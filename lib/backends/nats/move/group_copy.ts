@@ -51,7 +51,7 @@ type OpenJob =
 
 const SELECT_OPEN_JOBS = `SELECT jobs.*, options, secret, duration AS leaseMs, leases.expires AS leaseEnd FROM jobs
   LEFT JOIN workers ON workers.number = jobs.worker LEFT JOIN leases ON leases.worker = jobs.worker
-  WHERE jobs.name = ? AND (state IN ('blocked', 'waiting', 'retrying', 'running', 'dead') OR restarts)`;
+  WHERE jobs.name = ? AND (state IN ('blocked', 'waiting', 'retrying', 'held', 'running', 'dead') OR restarts)`;
 
 /** The answer to a delivery that stays with the consumer. */
 interface Requeue {
@@ -225,6 +225,7 @@ function convertJob(delivered: AttemptedJob, old: OpenJob | undefined): JobRecor
   if (old === undefined) return toRecord(delivered, 0);
   const job = { ...delivered, failures: old.failures, reason: old.reason || undefined };
   if (old.state === "dead") return toRecord(job, undefined, old.at);
+  if (old.state === "held") return toRecord(job, 0);
   if (old.worker === null) return toRecord(job, old.state === "retrying" ? Math.max(0, old.at - Date.now()) : 0);
   const options: StoredWorkerOptions = JSON.parse(old.options ?? "{}");
   if (old.state === "cancelling") {

@@ -99,9 +99,12 @@ export class DeliveredJob implements JobOwner {
     return time + (this.#worker.options.graceMs ?? 0) >= this.#ackDeadline;
   }
 
-  async extend(): Promise<void> {
-    if (this.signal.aborted || this.#isRequeued) throw this.#toLossError("extend");
+  async extend(held?: boolean): Promise<void> {
     const { consumer } = this.#context;
+    // JetStream knows no held jobs, and its pause stops only the deliveries.
+    if (held === false && !this.signal.aborted && await consumer.isPaused()) await this.release();
+    if (this.signal.aborted || this.#isRequeued) throw this.#toLossError("extend");
+    if (held !== undefined) return;
     const now = Date.now();
     await consumer.sendAck(
       this.#delivery.subject,

@@ -296,6 +296,11 @@ export class GroupConsumer {
     await connection.request(() => manager.consumers.pause(name, this.name, until));
   }
 
+  /** Whether an operator has paused the group. The jobs of a batch share one request. */
+  isPaused(): Promise<boolean> {
+    return this.#reloads.runShared("paused", async () => (await this.fetchInfo())?.paused === true);
+  }
+
   /** Answers the last delivery of a job in place of the worker that has requeued it. */
   async sendAckBySequence({ delivered }: ConsumerInfo, sequence: number, text: string): Promise<void> {
     // JetStream accepts the number of any later delivery.

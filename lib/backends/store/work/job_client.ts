@@ -12,7 +12,7 @@ import { isLocked, isOutOfSpaceError, type Sqlite, suggestDiskRemedy } from "../
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
 import { JobStore } from "./job_store.ts";
-import { EXPIRED_JOBS, findGroup, type Group } from "./job_tables.ts";
+import { EXPIRED_JOBS, EXPIRED_LEASES, findGroup, type Group, HAS_WORKER } from "./job_tables.ts";
 import { PollPace } from "./poll_pace.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
@@ -26,6 +26,8 @@ export class JobClient {
   readonly sql: Sqlite;
   /** The pace of the workers' polls, which also find the changes of an operator in this process. */
   readonly pace: PollPace = new PollPace();
+  /** Whether workers can renew their leases at this process. Only such a process lets leases expire. */
+  servesLeases = false;
   readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
@@ -88,11 +90,20 @@ export class JobClient {
     return rows.map(({ name }) => name);
   }
 
-  /** Returns the groups that have a running job, in any process. */
+  /** Returns the groups that have a job with a worker, in any process. */
   listBusyGroups(): string[] {
     const sql = `SELECT name FROM groups
-      WHERE EXISTS (SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('running', 'cancelling'))`;
+      WHERE EXISTS (SELECT 1 FROM jobs WHERE name = groups.name AND ${HAS_WORKER})`;
     return this.sql.all<{ name: string }>(sql).map(({ name }) => name);
+  }
+
+  /** Whether a job of a group is blocked in the lane of one that a worker has. `lanes.ts` explains the range. */
+  isBlockedBy(name: string, worker: number): boolean {
+    const sql = `SELECT 1 WHERE EXISTS (SELECT 1 FROM jobs WHERE name = ?1 AND state = 'blocked')
+      AND EXISTS (SELECT 1 FROM jobs AS own WHERE name = ?1 AND ${HAS_WORKER} AND worker = ?2 AND EXISTS (
+        SELECT 1 FROM jobs INDEXED BY by_lane
+        WHERE name = ?1 AND lane >= own.lane AND lane < own.lane || char(10) AND state = 'blocked'))`;
+    return this.sql.get(sql, name, worker) !== undefined;
   }
 
   /** Returns the name of each group, with its filters as JSON. */
@@ -119,13 +130,17 @@ export class JobClient {
       if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
       else if (poller !== undefined) break;
     }
-    if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) {
-      await this.change((store) => store.expireLeases());
-    }
+    await this.expireLeases();
     const findExpiring = `SELECT name FROM groups WHERE EXISTS (SELECT 1 FROM ${EXPIRED_JOBS} AND name = groups.name)`;
     for (const { name } of this.sql.all<{ name: string }>(findExpiring, Date.now())) {
       while (await this.change((store) => store.expireJobs(name)) > 0);
     }
+  }
+
+  /** Removes some workers whose leases have expired. */
+  async expireLeases(): Promise<void> {
+    if (this.sql.get(`SELECT 1 FROM ${EXPIRED_LEASES}`, Date.now(), Number(this.servesLeases)) === undefined) return;
+    await this.change((store) => store.expireLeases(this.servesLeases));
   }
 
   /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */

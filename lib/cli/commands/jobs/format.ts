@@ -15,7 +15,8 @@ import { formatAlignedTable, formatTsv, truncateToWidth } from "../../output/ter
 /** Maximum characters of a payload in the text of a job. */
 const MAX_PAYLOAD_CHARACTERS = 4000;
 
-/** Maximum columns of a payload, a reason, and a group's limits or filters in a table on a terminal. */
+/** Maximum columns of a topic, a payload, a reason, and a group's limits or filters in a table on a terminal. */
+const TOPIC_WIDTH = 60;
 const PAYLOAD_WIDTH = 40;
 const REASON_WIDTH = 200;
 const SETTINGS_WIDTH = 120;
@@ -43,6 +44,7 @@ const JOB_COLUMNS = {
   WHEN: "text",
   WORKER: "text",
   ID: "text",
+  TOPIC: "text",
   PAYLOAD: "text",
   REASON: "text",
 } as const;
@@ -71,7 +73,7 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
  * @param isTerminal whether the output goes to a terminal. If not, tabs separate the values, and times are ISO 8601
  */
 export function formatJobTable(jobs: readonly ListedJob[], now: number, isTerminal: boolean): string {
-  const rows = jobs.map(({ state, failures, worker = "", since = "", due, id, reason = "", preview = "" }) => {
+  const rows = jobs.map(({ state, failures, worker = "", since = "", due, id, topic, reason = "", preview = "" }) => {
     const relativeTime = due === undefined ? formatAge(since, now) : `in ${formatDuration(Date.parse(due) - now)}`;
     const summary = collapseWhitespace(summarizeReason(reason));
     return [
@@ -80,7 +82,10 @@ export function formatJobTable(jobs: readonly ListedJob[], now: number, isTermin
       isTerminal ? relativeTime : due ?? since,
       collapseWhitespace(worker),
       id,
-      ...isTerminal ? [fitCell(preview, PAYLOAD_WIDTH), fitCell(summary, REASON_WIDTH)] : [summary],
+      // In a pipe, the topic is last, since scripts select the other fields by their numbers.
+      ...isTerminal
+        ? [fitCell(topic, TOPIC_WIDTH), fitCell(preview, PAYLOAD_WIDTH), fitCell(summary, REASON_WIDTH)]
+        : [summary, collapseWhitespace(topic)],
     ];
   });
   if (!isTerminal) return formatTsv(rows);

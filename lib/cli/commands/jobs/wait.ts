@@ -6,6 +6,7 @@
  * @module
  */
 import type { DelayedEvents } from "../../../core/bus/delayed.ts";
+import { countUnfinishedJobs } from "../../../core/work/drain.ts";
 import { hasEnded } from "../../../core/work/format.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { JobStatus } from "../../../core/work/work.ts";
@@ -104,9 +105,9 @@ async function pollGroup({ groups, name, listCommand }: ChosenGroup): Promise<Pr
     await groups.workers(name);
     throw createMissingGroupError(name);
   }
-  const { jobs: { waiting, running, retrying, dead }, discarded = 0 } = status;
-  if (waiting + running + retrying > 0) {
-    return `${name} has unfinished jobs (waiting: ${waiting}, running: ${running}, retrying: ${retrying})`;
+  const { jobs: { waiting, running, retrying, dead }, overdue = 0, discarded = 0 } = status;
+  if (countUnfinishedJobs(status) > 0) {
+    return `${name} has unfinished jobs (waiting: ${waiting + overdue}, running: ${running}, retrying: ${retrying})`;
   }
   const report = (count: string, remedy: string) =>
     logLine(COMMAND_NAME, `${name} has jobs that did not succeed (${count}); ${remedy}`);

@@ -12,6 +12,9 @@
  * - the label of the attempt in the variable `OLLIE_LOCK`,
  * - the file with the payload, which has the label as its name, as standard input or beside the lock.
  *
+ * For a batch, the worker takes the lock of each job. The command inherits only the first one, since thousands of
+ * descriptors would break many programs. `OLLIE_LOCK` has a short tag for each further job.
+ *
  * @module
  */
 import { computeBackoffMs, sleep } from "../../../platform/async/timers.ts";
@@ -41,23 +44,30 @@ const POLL_RANGE_MS = [5, 250] as const;
 const LOCK_FD = 10;
 const PAYLOAD_FD = 11;
 
+/** Characters of a job's key in its tag. The tags of the largest batch must fit into a variable of 128 KiB. */
+const TAG_LENGTH = 12;
+
 const AF_UNIX = 1;
 const SOCK_STREAM = 1;
 const EADDRINUSE = 98;
 
 /**
- * A function for `sh` that prints the ids of the processes whose label begins with its argument. Deno lets no program
- * with restricted permissions read `/proc`, and the watchdog needs this function after the worker has vanished.
+ * A function for `sh` that prints the ids of the processes whose label begins with its first argument, or that have the
+ * second one as a tag. Deno lets no program with restricted permissions read `/proc`, and the watchdog needs this
+ * function after the worker has vanished.
  */
 const FIND_PROCESSES_SCRIPT = IS_LINUX
   ? `marked() {
-  grep -laF "OLLIE_LOCK=$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
+  grep -laF -e "OLLIE_LOCK=$1" \${2:+-e "$2"} /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
   ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD_FD} | grep -aF "memfd:$1" | while IFS=/ read -r _ _ pid _; do
     # Any user can open a file whose path has a newline, and so forge a line with the id of another process.
     case $(ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD_FD}") in *"memfd:$1"*) echo "$pid" ;; esac
   done
 } 2>/dev/null`
-  : `marked() { ps -axEww -o pid= -o command= | grep "[O]LLIE_LOCK=$1" | while read -r pid _; do echo "$pid"; done; }`;
+  : `marked() {
+  ps -axEww -o pid= -o command= | grep -e "[O]LLIE_LOCK=$1" \${2:+-e "[O]LLIE_LOCK=[^ ]*$2"} |
+    while read -r pid _; do echo "$pid"; done
+}`;
 
 /**
  * The watchdog, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input
@@ -87,7 +97,7 @@ done`;
  */
 const KILL_TARGET_WIDTH = 64;
 
-/** One attempt, which has the lock of its job until it is disposed of. */
+/** One attempt, which has the locks of its jobs until it is disposed of. */
 export interface Attempt extends Disposable {
   /**
    * Starts the command.
@@ -136,33 +146,43 @@ export class Attempts implements AsyncDisposable {
   /**
    * Begins an attempt, once the processes of earlier ones have been ended.
    *
-   * @param key identifies the job among those of all buses and groups, in letters and digits
+   * @param keys identifies each job among those of all buses and groups, in letters and digits
    * @param isRetry whether an earlier attempt has failed; its processes may have closed the lock
    * @param signal aborts the wait
    * @returns `undefined` if the signal is aborted, or an earlier attempt could not be ended in time
    * @throws {SystemError} If there are too many open files.
    */
-  async begin(key: string, isRetry: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
-    const name = `ollie-${key}`;
+  async begin(keys: readonly string[], isRetry: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
     using resources = new DisposableStack();
-    const lock = IS_LINUX ? resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
-    let isLocked = lock === undefined || tryLock(lock, name);
-    const findEarlierProcesses = async () => {
-      const pids = await this.#findProcesses(name);
-      // By now, the job may belong to a later attempt.
+    const locks = keys.map(() =>
+      IS_LINUX ? resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined
+    );
+    for (const [index, key] of keys.entries()) {
+      const lock = locks[index];
+      let isLocked = lock === undefined || tryLock(lock, toLockName(key));
+      const findEarlierProcesses = async () => {
+        const pids = await this.#findProcesses(toLockName(key), toTag(key));
+        // By now, the job may belong to a later attempt.
+        if (signal.aborted) return undefined;
+        if (pids.length > 0) return pids;
+        // A process without the label may still have the lock.
+        isLocked ||= lock !== undefined && tryLock(lock, toLockName(key));
+        return isLocked ? undefined : [];
+      };
+      if ((!isLocked || isRetry) && !await terminateProcesses(findEarlierProcesses)) return undefined;
       if (signal.aborted) return undefined;
-      if (pids.length > 0) return pids;
-      // A process without the label may still have the lock.
-      isLocked ||= lock !== undefined && tryLock(lock, name);
-      return isLocked ? undefined : [];
-    };
-    if ((!isLocked || isRetry) && !await terminateProcesses(findEarlierProcesses)) return undefined;
-    if (signal.aborted) return undefined;
-    // The id of this process keeps its watchdog from killing a later attempt.
-    return this.#createAttempt(`${name}-${Deno.pid}-`, lock, resources.move());
+    }
+    return this.#createAttempt(keys, locks[0], resources.move());
   }
 
-  #createAttempt(label: string, lock: Descriptor | undefined, resources: DisposableStack): Attempt {
+  #createAttempt(
+    [key, ...others]: readonly string[],
+    lock: Descriptor | undefined,
+    resources: DisposableStack,
+  ): Attempt {
+    // The id of this process keeps its watchdog from killing a later attempt.
+    const label = `${toLockName(key)}-${Deno.pid}-`;
+    const variable = toCString(`OLLIE_LOCK=${label}${others.map(toTag).join("")}`);
     const addKillTarget = (target: string) => {
       this.#killTargets.add(target);
       resources.defer(() => this.#killTargets.delete(target));
@@ -175,7 +195,7 @@ export class Attempts implements AsyncDisposable {
         using payload = openAnonymousFile(label, input);
         const descriptors = { 0: payload, 1: stdout, 2: stderr, [LOCK_FD]: lock, [PAYLOAD_FD]: payload };
         addKillTarget(label);
-        const child = this.#children.start(command, [...environment, toCString(`OLLIE_LOCK=${label}`)], descriptors);
+        const child = this.#children.start(command, [...environment, variable], descriptors);
         processGroup = child.pid;
         addKillTarget(`-${processGroup}`);
         return child;
@@ -202,14 +222,14 @@ export class Attempts implements AsyncDisposable {
     ]);
   }
 
-  /** Returns the ids of the processes whose label begins with a text. */
-  async #findProcesses(label: string): Promise<number[]> {
+  /** Returns the ids of the processes whose label begins with a text, or that have a tag. */
+  async #findProcesses(label: string, tag = ""): Promise<number[]> {
     const [reader, writer] = openPipe();
     let text = "";
     const reading = this.#children.read(reader, (bytes) => void (text += new TextDecoder().decode(bytes)));
     {
       using output = writer;
-      this.#children.start(["/bin/sh", "-c", `${FIND_PROCESSES_SCRIPT}\nmarked ${label}`], this.#environment, {
+      this.#children.start(["/bin/sh", "-c", `${FIND_PROCESSES_SCRIPT}\nmarked ${label} ${tag}`], this.#environment, {
         1: output,
       });
     }
@@ -222,6 +242,19 @@ export class Attempts implements AsyncDisposable {
     this.#killTargetsFile[Symbol.dispose]();
     await this.#watchdog.status;
   }
+}
+
+/** Returns the size of the batches whose locks take at most half of the descriptors that this process may open. */
+export function limitBatchSize(size: number, concurrency: number): number {
+  return IS_LINUX ? Math.min(size, Math.ceil(libc().getdtablesize() / 2 / concurrency)) : size;
+}
+
+function toLockName(key: string): string {
+  return `ollie-${key}`;
+}
+
+function toTag(key: string): string {
+  return `,${key.slice(0, TAG_LENGTH)}`;
 }
 
 /** Gives a socket a name, and returns whether no other socket has it. */

@@ -10,9 +10,9 @@ import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { encodeEventJson } from "../../../core/event/json.ts";
 import { toBatchSettings } from "../../../core/work/batch_collector.ts";
-import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_filters.ts";
+import { type DrainStatus, listEarlierDeaths, readDrainStatus } from "../../../core/work/drain.ts";
 import { createBatchLog, isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
-import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
+import { type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { waitForAbort } from "../../../platform/async/timers.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
@@ -32,9 +32,8 @@ export interface ReceivedJob {
   readonly type: "job";
   /** Identifies this attempt. */
   readonly name: string;
-  /** Identifies the job among those of all buses and groups, at whichever address a worker reaches its bus. */
-  readonly key: string;
-  readonly jobCount: number;
+  /** Identifies each job among those of all buses and groups, at whichever address a worker reaches its bus. */
+  readonly keys: readonly string[];
   readonly attempt: number;
   readonly event: EventParts;
 }
@@ -95,10 +94,11 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     const name = `${++takenCount}`;
     const [job] = jobs;
     const { id, time, topic, attempt } = job;
-    let key;
+    let keys;
     try {
       // A server may have restarted with another bus, so ask each time.
-      key = await deriveIdentity(`${await bus.identity()} ${group} ${id}`);
+      const identity = await bus.identity();
+      keys = await Promise.all(jobs.map(({ id }) => deriveIdentity(`${identity} ${group} ${id}`)));
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       warn(group, `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
@@ -110,7 +110,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     // Transfer a copy, since the bus may still use a payload.
     const payload = batch ? concatBytes(jobs.flatMap((job) => [encodeEventJson(job), NEWLINE])) : job.payload.slice();
     const event = { id, time, topic, payload, headers: job.headers };
-    postReport(port, { type: "job", name, key, jobCount: jobs.length, attempt, event }, payload.buffer as ArrayBuffer);
+    postReport(port, { type: "job", name, keys, attempt, event }, payload.buffer as ArrayBuffer);
     const log = jobs.length > 1 ? createBatchLog(jobs) : undefined;
     const perform = (action: JobAction) => log && action.type === "log" ? log(action) : job.perform(action);
     const result = await new Promise<JobResult>((resolve) => pending.set(name, { perform, resolve }));
@@ -142,28 +142,18 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
 type CheckDrain = () => Promise<DrainStatus | undefined>;
 
 /**
- * Begins `--drain`. Call it before the worker joins, since a job may die at that moment. The group need not exist.
+ * Begins `--drain`, before the worker joins. The group need not exist.
  *
  * @throws {BusError} If the bus does not list its groups.
  */
 async function beginDrain({ groups }: RawBus, group: string, filters: Handler["filters"]): Promise<CheckDrain> {
   if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
-  const readStatus = async () => (await groups.list()).find(({ name }) => name === group);
-  // The key includes the time, since an operator may retry a job, which then dies again.
-  const listDeadJobs = async () =>
-    (await listMatchingJobs(groups, group, filters, ["dead"])).map(({ id, since }) => `${id} ${since}`);
-  const alreadyDead = new Set((await readStatus())?.jobs.dead ? await listDeadJobs() : []);
-  return async () => {
-    try {
-      const status = await readStatus();
-      if (status === undefined) return undefined;
-      const unfinished = await countUnfinishedJobs(groups, status, filters);
-      if (unfinished > 0) return { unfinished };
-      return { dead: status.jobs.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length };
-    } catch (error) {
-      if (!(error instanceof BusError)) throw error;
-    }
-  };
+  const drained = { groups, group, filters };
+  const earlierDeaths = await listEarlierDeaths(drained, Math.floor(performance.timeOrigin));
+  return () =>
+    readDrainStatus(drained, earlierDeaths).catch((error) =>
+      error instanceof BusError ? undefined : Promise.reject(error)
+    );
 }
 
 function postReport(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {

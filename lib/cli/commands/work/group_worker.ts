@@ -19,8 +19,8 @@ export interface WorkerOptions {
   readonly cancelled: AbortSignal;
   /** Called once the group exists. */
   onReady(): void;
-  /** Handles a job, or a batch in the form of one. {@linkcode ReceivedJob} explains the other arguments. */
-  handle(job: RawJob, key: string, jobCount: number): Promise<JobResult>;
+  /** Handles a job, or a batch in the form of one. {@linkcode ReceivedJob} explains the keys. */
+  handle(job: RawJob, keys: readonly string[]): Promise<JobResult>;
 }
 
 /**
@@ -38,7 +38,7 @@ export async function runWorker(
   const running = new Map<string, { readonly stop: AbortController; readonly answered: Promise<void> }>();
   let failure: unknown;
 
-  async function answerJob({ name, key, jobCount, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
+  async function answerJob({ name, keys, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
     let result: JobResult = { answer: { type: "release" } };
     const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
     const job = new RawJob(event, {
@@ -51,7 +51,7 @@ export async function runWorker(
     });
     try {
       // The job may have been in flight when the user cancelled the commands.
-      if (!cancelled.aborted) result = await handle(job, key, jobCount);
+      if (!cancelled.aborted) result = await handle(job, keys);
     } catch (error) {
       // Stop the worker, since the next job would fail in the same way.
       failure ??= error;

@@ -8,7 +8,7 @@
  * | one of `--dead-on` | is dead |
  * | any other, a signal, a timeout | is tried again, or is dead after the last attempt |
  *
- * The first two rows apply to all jobs of a batch. After the others, the worker runs each of its jobs alone.
+ * The first two rows apply to all jobs of a batch. After the others, the worker splits it.
  *
  * The wait before the next attempt is the backoff, unless the command names one (`delay_file.ts`).
  *
@@ -80,16 +80,16 @@ export class JobHandler {
    * Runs the command for a job.
    *
    * @param job the job; aborting its signal terminates the command
-   * @param key identifies the job among those of all buses and groups
-   * @param jobCount number of the jobs that `job` stands for, if it is a batch
+   * @param keys identifies the job among those of all buses and groups, or each job if `job` stands for a batch
    * @throws {CommandError} If the command cannot be started, and never has been.
    */
-  async handle(job: RawJob, key: string, jobCount: number): Promise<JobResult> {
+  async handle(job: RawJob, keys: readonly string[]): Promise<JobResult> {
+    const jobCount = keys.length;
     const { command: [program], options } = this.#handlerConfig;
     const log = (outcome: string) => this.#log(job, jobCount, outcome);
     const delayPath = createDelayPath();
-    // The commands of other jobs may have taken all file descriptors. Each has three.
-    const result = await retryWhileOutOfDescriptors(() => this.#run(job, key, delayPath), () => {
+    // The commands of other jobs may have taken all file descriptors. Each has two, and its locks.
+    const result = await retryWhileOutOfDescriptors(() => this.#run(job, keys, delayPath), () => {
       this.#warn(
         "files",
         `cannot run ${program}: too many open files; trying again: raise the limit (ulimit -n), or lower -j`,
@@ -105,7 +105,7 @@ export class JobHandler {
       if (!this.#context.children.hasStarted(program)) throw result;
       return { answer: await this.#releaseUnstarted(result.message) };
     }
-    if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job, log) };
+    if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job, jobCount, log) };
     if (result?.endedBy === "abort") {
       log(
         `was stopped: ${jobCount > 1 ? "a" : "the"} job was cancelled or restarted, or this worker has lost its lease`,
@@ -121,7 +121,7 @@ export class JobHandler {
     if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
-    log(`failed: ${summary}${jobCount > 1 ? "; its jobs run alone" : isDead ? "; the job is dead" : ""}`);
+    log(`failed: ${summary}${jobCount > 1 ? "; it is split" : isDead ? "; the job is dead" : ""}`);
     return { answer };
   }
 
@@ -129,12 +129,12 @@ export class JobHandler {
    * Runs the command for a job. Returns `undefined` if it has not started, since the job is aborted or an earlier
    * attempt still runs.
    */
-  async #run(job: RawJob, key: string, delayPath: string): Promise<CommandResult | undefined> {
+  async #run(job: RawJob, keys: readonly string[], delayPath: string): Promise<CommandResult | undefined> {
     const { command, timeoutMs, sendsReplies, batch } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
-    using attempt = await attempts.begin(key, job.attempt > 1, signal);
+    using attempt = await attempts.begin(keys, job.attempt > 1, signal);
     if (attempt === undefined || signal.aborted) return undefined;
     const environment = (batch ? buildBatchEnvironment : buildJobEnvironment)(this.#context.environment, job);
     environment.push(toCString(`OLLIE_DELAY_FILE=${delayPath}`));
@@ -159,10 +159,11 @@ export class JobHandler {
     return { type: "release", delayMs: START_RETRY_DELAY_MS, reason };
   }
 
-  #postpone(job: RawJob, log: (outcome: string) => void): JobOutcome {
+  #postpone(job: RawJob, jobCount: number, log: (outcome: string) => void): JobOutcome {
     const reason = "a process of an earlier attempt still runs, and cannot be ended";
     log(`must wait: ${reason}`);
-    return { type: "release", delayMs: this.#nextDelay(job.id), reason };
+    // A batch is split, so that its other jobs can run.
+    return jobCount > 1 ? { type: "retry", reason } : { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
   #toOutcome({ id }: RawJob, { status, endedBy, blockedStream, stderrTail, output }: CommandResult): JobOutcome {

@@ -106,7 +106,8 @@ export class SessionJobs {
 
   /** Notifies the client from now on when it has room for a job, and none is ready. */
   #reportIdle({ jobs }: Worker): void {
-    jobs.watchIdle(() => this.#session.sendControl("__idle", { group: jobs.request.group }));
+    const { group } = jobs.request;
+    jobs.watchIdle((isBlocked) => this.#session.sendControl("__idle", { group, blocked: isBlocked || undefined }));
   }
 
   /** Sends jobs until the client leaves the group. */

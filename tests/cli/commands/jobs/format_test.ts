@@ -39,34 +39,34 @@ function describe(job: Partial<JobDetails>, payload?: Uint8Array | string): stri
 
 Deno.test("a pipe gets when a retry is due, and since when another job is in its state", () => {
   assert.deepEqual(formatJobTable([WAITING, RUNNING, RETRYING], NOW, false).split("\n"), [
-    "waiting\t0\t\t\ta\t",
-    `running\t0\t${SINCE}\tw 1 2\tb\t`,
-    `retrying\t2\t${DUE}\t\tc\t`,
+    "waiting\t0\t\t\ta\t\tmail",
+    `running\t0\t${SINCE}\tw 1 2\tb\t\tmail`,
+    `retrying\t2\t${DUE}\t\tc\t\tmail`,
     "",
   ]);
 });
 
 Deno.test("a terminal gets the time until a retry, and the age of another state", () => {
   assert.deepEqual(splitTable(formatJobTable([WAITING, RUNNING, RETRYING], NOW, true)), [
-    "STATE|FAILURES|WHEN|WORKER|ID|PAYLOAD|REASON",
-    "waiting|0|a",
-    "running|0|5m|w 1 2|b",
-    "retrying|2|in 10m|c",
+    "STATE|FAILURES|WHEN|WORKER|ID|TOPIC|PAYLOAD|REASON",
+    "waiting|0|a|mail",
+    "running|0|5m|w 1 2|b|mail",
+    "retrying|2|in 10m|c|mail",
   ]);
 });
 
 Deno.test("a table has the first and the last line of a reason, which only a terminal cuts", () => {
   const jobs = [{ ...WAITING, reason: `exit status 1\ntrace\nno\tdisk${"!".repeat(300)}` }];
   const summary = `exit status 1: no disk${"!".repeat(300)}`;
-  assert.equal(formatJobTable(jobs, NOW, false), `waiting\t0\t\t\ta\t${summary}\n`);
-  assert.equal(splitTable(formatJobTable(jobs, NOW, true))[1], `waiting|0|a|${summary.slice(0, 199)}…`);
+  assert.equal(formatJobTable(jobs, NOW, false), `waiting\t0\t\t\ta\t${summary}\tmail\n`);
+  assert.equal(splitTable(formatJobTable(jobs, NOW, true))[1], `waiting|0|a|mail|${summary.slice(0, 199)}…`);
 });
 
 Deno.test("a terminal gets the start of a payload on one line, without half a character", () => {
   const previews = [" a\n b ", "x".repeat(40), "x".repeat(41), `${"x".repeat(38)}😀yy`];
   const rows = splitTable(formatJobTable(previews.map((preview) => ({ ...WAITING, preview })), NOW, true)).slice(1);
   const cells = ["a b", "x".repeat(40), `${"x".repeat(39)}…`, `${"x".repeat(38)}…`];
-  assert.deepEqual(rows, cells.map((cell) => `waiting|0|a|${cell}`));
+  assert.deepEqual(rows, cells.map((cell) => `waiting|0|a|mail|${cell}`));
 });
 
 Deno.test("only a terminal gets a column of priorities, and only if a job has one", () => {

@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
-import { Running } from "../../../support/ollie.ts";
+import { OLLIE, Running, startListening } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
 import { checkAlone, isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
 /** Runs a program without an environment. Outside Linux, a worker needs that to find the process, so it stays. */
@@ -74,6 +75,64 @@ Deno.test("a command that survives its worker reads its whole payload, and the n
   assert.equal(Deno.readTextFileSync(`${path}/go`), "200000\n");
   await using other = await startWork(path, ["--backoff", "1ms"], `${alone}; wc -c`);
   assert.deepEqual(await other.stdout.take(2), ["alone", "200000"]);
+});
+
+Deno.test("the next attempt of any job of a batch ends the command that has survived its worker", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  for (const topic of ["first", "second"]) await bus.publish(topic, "");
+  const alone = checkAlone(`${path}/lock`);
+  await using killed = await startWork(path, ["--batch", "2", "--backoff", "1ms"], `${alone}; exec sleep 1000`);
+  await killed.stdout.next();
+  killGuard(killed.pid);
+  killed.signal("SIGKILL");
+  await killed.status;
+  await using other = await startWork(path, ["-e", "second"], alone);
+  assert.equal(await other.stdout.next(), "alone");
+});
+
+Deno.test("no job of a frozen worker's batch runs beside it, although its attempt has not counted", async () => {
+  if (Deno.build.os !== "linux") return;
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  for (const topic of ["first", "second"]) await bus.publish(topic, "");
+  const { running, address } = await startListening("hub", ["-l", "0", path]);
+  await using hub = running;
+  const alone = checkAlone(`${path}/lock`);
+  await using frozen = await startWork(address.replace("http", "ws"), ["--batch", "2"], `${alone}; exec sleep 1000`);
+  await frozen.stdout.next();
+  frozen.signal("SIGSTOP");
+  hub.signal("SIGKILL");
+  await using other = await startWork(path, ["-e", "second", "--backoff", "1ms"], `exec >&2; ${alone}`);
+  assert.match(await other.stderr.next() ?? "", /must wait/);
+  const { attempts } = await bus.groups.job("g", (await bus.groups.jobs("g"))[1].id) ?? assert.fail();
+  assert.equal(attempts[0].reason, "the worker's server vanished");
+  frozen.signal("SIGKILL");
+  while (await other.stderr.next() !== "alone");
+});
+
+Deno.test("a worker with few descriptors runs smaller batches", async () => {
+  if (Deno.build.os !== "linux") return;
+  using directory = temporaryDirectory();
+  const bus = `sqlite:${directory.path}/bus.db`;
+  await publishRows(bus, 300);
+  const work = [...OLLIE, "work", "-g", "g", "--batch", "300", "--drain", bus, "--", "wc", "-l"];
+  await using worker = new Running(["sh", "-c", 'ulimit -n 256; exec "$@"', "sh", ...work]);
+  assert.deepEqual(await worker.stdout.take(3), ["128", "128", "44"]);
+});
+
+Deno.test("the command of the largest batch starts", async () => {
+  using directory = temporaryDirectory();
+  const bus = `sqlite:${directory.path}/bus.db`;
+  await publishRows(bus, 10_000);
+  const { code, stdout, stderr } = await drainInBatches(bus, ["--batch", "10000"], "wc -l");
+  assert.deepEqual(
+    [code, stdout.trim().split("\n").reduce((sum, count) => sum + Number(count), 0)],
+    [0, 10_000],
+    stderr,
+  );
 });
 
 Deno.test("a worker does not end a process whose id is in the path of another one's input", async () => {

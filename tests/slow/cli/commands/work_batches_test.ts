@@ -2,7 +2,13 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../../../mod.ts";
 import { checkNightlyImport } from "../../../cli/commands/nightly_import.ts";
-import { checkBadRow, checkPoisonRow, drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
+import {
+  checkBadRow,
+  checkPause,
+  checkPoisonRow,
+  drainInBatches,
+  publishRows,
+} from "../../../cli/commands/work_batches.ts";
 import { startWork } from "../../../cli/commands/working.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
@@ -24,6 +30,8 @@ function testOnEachBus(name: string, run: (bus: string, directory: string) => Pr
 testOnEachBus("a bad row of a batch dies alone", checkBadRow);
 
 testOnEachBus("a row that kills the worker of its batch dies alone", checkPoisonRow);
+
+testOnEachBus("no command starts in a paused group", checkPause);
 
 testOnEachBus("status 75 postpones a whole batch, at no cost", async (bus, directory) => {
   await publishRows(bus, 3);
