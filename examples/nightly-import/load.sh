@@ -2,7 +2,7 @@
 # Loads one batch into the database that its argument names. Standard input has a line of JSON for each job.
 set -eu
 
-# Check all rows before the first one is written. After a failure, the worker runs this script for each row alone.
+# Check all rows before the first one is written. After a failure, the worker runs this script for each half.
 values=$(jq -rs --arg quote "'" '
   def text: $quote + gsub($quote; $quote + $quote) + $quote;
   def number: if test("^[0-9]+$") then . else error("\(.) is not a number") end;

@@ -121,9 +121,9 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
   /**
    * Like {@linkcode Bus.work}, but calls the function with an array of jobs, as for one `INSERT` of many rows.
    *
-   * Returning acknowledges all of them. After an error or a timeout, the function is called for each job alone, and
-   * only that call counts as its attempt. So the function must be safe to repeat. A job that has failed before always
-   * runs alone. An answer that the function gives to a single job stands.
+   * Returning acknowledges all of them. After an error or a timeout, the function is called for each half. Only a
+   * call for a single job counts as its attempt. So the function must be safe to repeat. A job that has failed before
+   * always runs alone. An answer that the function gives to a single job stands.
    *
    * @throws {FilterError} If a filter is invalid.
    * @throws {BusError} If the name or an option is invalid, or the bus has no work groups.

@@ -77,7 +77,7 @@ export async function runBatchHandler(
   const error = outcome instanceof BusError ? outcome : outcome.error;
   const unanswered = raws.filter(({ answer }) => answer === undefined);
   if (unanswered.length > 0) createBatchLog(unanswered)({ text: `${formatStacks(error)}\n`, skipped: 0 });
-  // No attempt has failed, so `onError` is not called. But if each job succeeds alone, only this shows the cause.
+  // No attempt has failed, so `onError` is not called. But if each half succeeds, only this shows the cause.
   const failure = `a batch of ${raws.length} jobs failed, so it is split: ${errorMessage(error)}`;
   warn({ message: toPrintable(`ollie: ${raws[0].group}: ${failure}`) });
   return { type: "retry" };

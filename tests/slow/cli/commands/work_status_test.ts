@@ -1,7 +1,8 @@
 /** `ollie work`: the input of a command, and how its exit status decides about the job. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import type { Running } from "../../../support/ollie.ts";
+import { ollie, type Running } from "../../../support/ollie.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
@@ -67,4 +68,44 @@ Deno.test("with --reply, the output of the command answers a request", async () 
   assert.equal((await bus.request("double", "21\n")).text(), "42\n");
   await assert.rejects(bus.request("double", "x\n"), /the request "double" failed: exit status 1 not a number$/);
   assert.equal((await jobThatIs("dead", bus)).failures, 2);
+});
+
+Deno.test("--drain runs the delayed events that are overdue at its start", async () => {
+  using directory = temporaryDirectory();
+  const count = 300;
+  {
+    await using bus = new DirectoryBus(directory.path);
+    const { now } = Date;
+    using _earlier = replaceMethod(Date, "now", () => now() - 7_200_000);
+    const due = new Date(now() - 3_600_000).toISOString();
+    await Promise.all(
+      Array.from({ length: count }, (_, n) => bus.publish(n < count - 1 ? "other" : "mail", "", { due })),
+    );
+    assert.equal((await bus.later.list()).length, count);
+  }
+  const { code, stdout } = await ollie([
+    "work",
+    "-g",
+    "g",
+    "-e",
+    "mail",
+    "--drain",
+    directory.path,
+    "--",
+    "echo",
+    "ran",
+  ]);
+  assert.deepEqual([code, stdout], [0, "ran\n"]);
+});
+
+Deno.test("--drain fails if its start finds that a job has died of the last worker's kill", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using killed = await startWork(directory.path, ["--retries", "0"], "echo started; exec sleep 600");
+  await killed.stdout.next();
+  killed.signal("SIGKILL");
+  await killed.status;
+  const drain = () => ollie(["work", "-g", "g", "--drain", directory.path, "--", "true"]);
+  assert.deepEqual([(await drain()).code, (await drain()).code], [1, 0]);
 });
