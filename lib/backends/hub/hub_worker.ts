@@ -262,6 +262,9 @@ export class HubWorker implements ClientObserver {
     } catch (error) {
       // The job can be answered again, unless another worker may have it.
       if (job.lossError === undefined) this.#activeJobs.set(job.name, job);
+      // The hub ignores the capacity in an answer to a job that it has taken back.
+      this.#capacity = NaN;
+      this.#updateCapacity();
       throw error;
     } finally {
       this.#settlingJobs.delete(job);

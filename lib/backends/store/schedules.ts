@@ -114,6 +114,8 @@ export class Schedules implements DelayedEvents {
   #running: Promise<unknown> | undefined;
   /** The scheduler's last failure. It outlasts short subscriptions, which would each report it again. */
   #lastWarning: string | undefined;
+  /** The schedules that the scheduler's last pass could not read. No drain waits for them. */
+  #unreadableIds: readonly string[] = [];
   /** Settles when the last events that wait for `croner`, or behind one that does, have been passed to the store. */
   #lastWaiting: Promise<unknown> | undefined;
 
@@ -199,10 +201,8 @@ export class Schedules implements DelayedEvents {
   /** Returns the topic of each event that is due, but not among the stored events yet. */
   async listOverdueTopics(): Promise<readonly string[]> {
     return await this.#use("list", (sql) => {
-      const rows = sql.allArrays<[string]>(
-        "SELECT topic FROM schedules WHERE due <= ?",
-        formatTime(this.#host.clock()),
-      );
+      const select = "SELECT topic FROM schedules WHERE due <= ? AND id NOT IN (SELECT value FROM json_each(?))";
+      const rows = sql.allArrays<[string]>(select, formatTime(this.#host.clock()), JSON.stringify(this.#unreadableIds));
       return [...rows.flat(), ...this.#host.listStagedTopics?.(sql) ?? []];
     }) ?? [];
   }
@@ -253,6 +253,7 @@ export class Schedules implements DelayedEvents {
         const unreadable = new Map<string, BusError>();
         // A short read may have ended by now, and still publishes one batch.
         while (sql !== undefined && await this.#publishBatch(sql, unreadable) && !signal.aborted);
+        this.#unreadableIds = [...unreadable.keys()];
         const next = sql && selectReadable(sql, unreadable, "ORDER BY due LIMIT 1").at(0);
         if (next !== undefined) {
           waitMs = Math.min(waitMs, programTime.toRealDelay(parseEpochMs(next.due) + 1 - toEpochMs(host.clock())));

@@ -340,7 +340,7 @@ export interface BatchWorkOptions<Taken = Job> extends Omit<WorkOptions<Taken>, 
   readonly batchSize?: number | undefined;
   /**
    * Maximum time for which a job waits for its batch to fill, in milliseconds. During {@linkcode Worker.drain}, a batch
-   * begins as soon as no further job is ready.
+   * begins as soon as no further job is ready. It also does if further jobs wait for it, under an order or a limit.
    *
    * @default {1000}
    */

@@ -78,7 +78,7 @@ export async function runBatchHandler(
   const unanswered = raws.filter(({ answer }) => answer === undefined);
   if (unanswered.length > 0) createBatchLog(unanswered)({ text: `${formatStacks(error)}\n`, skipped: 0 });
   // No attempt has failed, so `onError` is not called. But if each half succeeds, only this shows the cause.
-  const failure = `a batch of ${raws.length} jobs failed, so it is split: ${errorMessage(error)}`;
+  const failure = `a batch of ${raws.length} jobs failed, so its halves run next: ${errorMessage(error)}`;
   warn({ message: toPrintable(`ollie: ${raws[0].group}: ${failure}`) });
   return { type: "retry" };
 }

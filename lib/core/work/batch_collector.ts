@@ -2,7 +2,7 @@
  * Collects the jobs of a worker into batches. The group hands out each job by its usual rules. So a batch has only jobs
  * that may run at the same time, and each of them has its own lease.
  *
- * A batch that fills at once begins at once. The jobs of any other are held, so the group decides again at their start.
+ * A batch that fills at once begins at once. The jobs of any other are held, so that they obey a pause or a cancellation.
  *
  * @module
  */
@@ -126,8 +126,7 @@ export class BatchCollector {
     const { closing } = this.#receiver;
     while (closing.aborted ? this.hasJobs : this.#freeSlots > 0 && this.#isFull) this.#begin(this.#takeBatch());
     if (this.hasJobs && (this.#freeSlots === 0 || this.#hasWaited || this.#isIdle)) {
-      const heldCount = this.#collected.findLastIndex(({ isHeld }) => isHeld) + 1;
-      for (const job of this.#collected.slice(heldCount)) job.hold();
+      for (const job of this.#collected) if (!job.isHeld) job.hold();
       if (this.#freeSlots > 0 && !this.#mayGrow) this.#begin(this.#takeBatch());
     }
     if (this.#freeSlots > 0 && !closing.aborted) this.#requestJobs();
@@ -206,7 +205,7 @@ export class BatchCollector {
     this.#largestBytes = Math.max(this.#largestBytes ?? 0, job.payload.length);
     if (job.attempt > 1) {
       // A job that has failed runs alone, since it would probably fail a batch or kill its worker. It must not wait
-      // here, where no other worker can take it and a kill would cost it an attempt.
+      // here, where no other worker can take it.
       this.#window = 1;
       if (this.#freeSlots > 0) this.#begin([job]);
       else this.#receiver.onSurplus(job);

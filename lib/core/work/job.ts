@@ -150,9 +150,9 @@ export interface JobOwner {
   /** Records an answer. Rejects if the group could not record it. */
   answer(answer: JobAnswer): Promise<void>;
   /**
-   * Restarts the acknowledgement timeout, on a backend that has one.
+   * Restarts the acknowledgement timeout, on a backend that has one, or holds or starts the job.
    *
-   * @param held whether the worker only holds the job from now on. If the group takes the job back instead, this aborts
+   * @param held `true` to hold the job, and `false` to start it. If the group takes the job back instead, this aborts
    *   `signal` and rejects
    */
   extend(held?: boolean): Promise<void>;
@@ -305,7 +305,7 @@ export class RawJob extends RawEvent {
    */
   hold(): void {
     this.#isHeld = true;
-    // `start` meets the same failure.
+    // If the group has taken the job back, `start` fails, too.
     this.perform({ type: "extend", held: true }).catch(() => {});
   }
 

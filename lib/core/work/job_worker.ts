@@ -11,6 +11,7 @@ import { realTime } from "../../platform/time/clock.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
 import { BatchCollector, type BatchLimits } from "./batch_collector.ts";
+import { BatchRun } from "./batch_run.ts";
 import type { DrainStatus } from "./drain.ts";
 import { runHandlerInTurn } from "./handler_turns.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
@@ -21,9 +22,6 @@ const DRAIN_POLL_RANGE_MS = [5, 500] as const;
 
 /** Minimum time between two such checks, as a multiple of the time that one takes. Each counts the whole backlog. */
 const DRAIN_PAUSE_FACTOR = 10;
-
-/** Number of jobs in a row that must fail alone until the rest of their batch runs alone, too. */
-const FAILURES_OF_AN_OUTAGE = 2;
 
 const RELEASE = { type: "release" } as const;
 
@@ -186,44 +184,20 @@ export class JobWorker {
     await this.#recordAnswer(job, answer);
   }
 
-  /**
-   * Runs a batch. If that fails, it runs its halves in the same attempt, until the bad jobs are alone. Halving would
-   * double the calls if all jobs fail. So it skips the larger parts during an outage, until a job succeeds.
-   */
   async #answerBatch(jobs: readonly RawJob[], batch: BatchOptions): Promise<void> {
     // See `toBatchSettings`.
     if (this.#options.retries === 0) jobs.forEach((job) => job.forbidRetry());
+    const { signal } = this.#closing;
     const recorded: Promise<void>[] = [];
-    const parts = [jobs];
-    for (let part, failures = 0; (part = parts.pop()) !== undefined;) {
-      if (part.length > 1 && failures >= FAILURES_OF_AN_OUTAGE) {
-        parts.push(...splitInHalves(part).reverse());
-        continue;
-      }
-      const { ran, answer } = await this.#runPart(part, batch);
-      const isSplit = ran.size > 1 && answer.type !== "done" && answer.type !== "release";
-      const remaining: RawJob[] = [];
-      for (const job of part) {
-        if (isSplit && this.#mayRun(job)) remaining.push(job);
-        else recorded.push(this.#recordAnswer(job, ran.has(job) && !isSplit ? answer : RELEASE));
-      }
-      remaining.forEach((job) => job.hold());
-      if (remaining.length > 0) parts.push(...splitInHalves(remaining).reverse());
-      failures = answer.type === "done" ? 0 : failures + Number(ran.size === 1);
-    }
+    await new BatchRun({
+      inTurn: (task) => this.#callHandler(undefined, task),
+      mayRun: (job) => this.#mayRun(job),
+      handle: async (part) =>
+        part.length > 1 ? await batch.handle(part, signal) : (await this.#options.handle(part[0], signal)).answer,
+      answer: (job, answer) => recorded.push(this.#recordAnswer(job, answer)),
+    }).run(jobs);
     this.#takeJob();
     await Promise.all(recorded);
-  }
-
-  /** Runs those of some jobs that may run. Returns them, and their answer. */
-  async #runPart(jobs: readonly RawJob[], batch: BatchOptions): Promise<{ ran: Set<RawJob>; answer: JobAnswer }> {
-    if (!this.isClosing) await Promise.all(jobs.flatMap((job) => job.isHeld ? job.start() : []));
-    return await this.#callHandler(jobs, async () => {
-      const runnable = jobs.filter((job) => this.#mayRun(job));
-      const ran = new Set(runnable);
-      if (runnable.length > 1) return { ran, answer: await batch.handle(runnable, this.#closing.signal) };
-      return { ran, answer: runnable.length === 0 ? RELEASE : (await this.#handleJob(runnable[0])).answer };
-    });
   }
 
   #callHandler<Input, Result>(input: Input, handle: (input: Input) => Result | Promise<Result>): Promise<Result> {
@@ -268,11 +242,6 @@ export class JobWorker {
       return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } });
     }
   }
-}
-
-function splitInHalves<Item>(items: readonly Item[]): Item[][] {
-  const middle = Math.ceil(items.length / 2);
-  return [items.slice(0, middle), items.slice(middle)];
 }
 
 /** Lets a drain outlast an outage, as its worker does. */

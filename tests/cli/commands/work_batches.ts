@@ -28,7 +28,7 @@ export async function checkBadRow(bus: string): Promise<void> {
   assert.deepEqual(batches.map(({ length }) => length), [10, 3, 1, 5, 5]);
   const lines = (await callOllie(["events", "--json", bus])).stdout.trim().split("\n");
   assert.deepEqual(batches.flat(), lines.toSpliced(13, 1));
-  assert.match(stderr, /the batch of 10 jobs from row \S+ failed: exit status 1; it is split\n/);
+  assert.match(stderr, /the batch of 10 jobs from row \S+ failed: exit status 1; its halves run next\n/);
   assert.match(stderr, /; 1 job has died/);
 }
 

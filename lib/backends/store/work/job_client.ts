@@ -9,7 +9,7 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite, suggestDiskRemedy } from "../../../platform/sqlite/sqlite.ts";
-import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
+import { MAX_SKEW_MS, realTime } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
 import { JobStore } from "./job_store.ts";
 import { EXPIRED_JOBS, EXPIRED_LEASES, findGroup, type Group, HAS_WORKER } from "./job_tables.ts";
@@ -17,6 +17,9 @@ import { PollPace } from "./poll_pace.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
 const RETRY_DELAY_MS = 500;
+
+/** Time between two checks of the leases from which a hub counts as having been down, in milliseconds. */
+const MIN_DOWNTIME_MS = 3000;
 
 const clients = new WeakMap<GroupDatabase, JobClient>();
 
@@ -26,8 +29,10 @@ export class JobClient {
   readonly sql: Sqlite;
   /** The pace of the workers' polls, which also find the changes of an operator in this process. */
   readonly pace: PollPace = new PollPace();
-  /** Whether workers can renew their leases at this process. Only such a process lets leases expire. */
-  servesLeases = false;
+  /** Whether this process has leased a job, as a server of any kind may. */
+  #hasLeased = false;
+  /** When this process last checked the leases, while it runs a hub. */
+  #hubCheckedAt: number | undefined;
   readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
@@ -137,10 +142,27 @@ export class JobClient {
     }
   }
 
-  /** Removes some workers whose leases have expired. */
+  /** Lets leases expire from now on, since their workers can renew them at this process. */
+  serveLeases(server: "hub" | "worker"): void {
+    if (server === "hub") this.#hubCheckedAt ??= -Infinity;
+    else this.#hasLeased = true;
+  }
+
+  /** Leaves the expiry of leases to other processes. */
+  stopServingLeases(): void {
+    [this.#hasLeased, this.#hubCheckedAt] = [false, undefined];
+  }
+
+  /** Removes some workers whose leases have expired. A hub that has been down or frozen first restarts all leases. */
   async expireLeases(): Promise<void> {
-    if (this.sql.get(`SELECT 1 FROM ${EXPIRED_LEASES}`, Date.now(), Number(this.servesLeases)) === undefined) return;
-    await this.change((store) => store.expireLeases(this.servesLeases));
+    if (this.#hubCheckedAt !== undefined) {
+      const wasDown = realTime.now() - this.#hubCheckedAt > MIN_DOWNTIME_MS;
+      this.#hubCheckedAt = realTime.now();
+      if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => store.prolongLeases(), false);
+    }
+    const areServed = this.#hasLeased || this.#hubCheckedAt !== undefined;
+    if (this.sql.get(`SELECT 1 FROM ${EXPIRED_LEASES}`, Date.now(), Number(areServed)) === undefined) return;
+    await this.change((store) => store.expireLeases(areServed));
   }
 
   /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */

@@ -107,7 +107,9 @@ async function pollGroup({ groups, name, listCommand }: ChosenGroup): Promise<Pr
   }
   const { jobs: { waiting, running, retrying, dead }, overdue = 0, discarded = 0 } = status;
   if (countUnfinishedJobs(status) > 0) {
-    return `${name} has unfinished jobs (waiting: ${waiting + overdue}, running: ${running}, retrying: ${retrying})`;
+    const counts = `waiting: ${waiting}, running: ${running}, retrying: ${retrying}`;
+    const subject = status.paused ? `the paused group ${name}` : name;
+    return `${subject} has unfinished jobs (${counts}${overdue > 0 ? `, due in ollie later: ${overdue}` : ""})`;
   }
   const report = (count: string, remedy: string) =>
     logLine(COMMAND_NAME, `${name} has jobs that did not succeed (${count}); ${remedy}`);

@@ -160,17 +160,19 @@ export class Attempts implements AsyncDisposable {
     for (const [index, key] of keys.entries()) {
       const lock = locks[index];
       let isLocked = lock === undefined || tryLock(lock, toLockName(key));
+      let hasFoundProcess = false;
       const findEarlierProcesses = async () => {
         const pids = await this.#findProcesses(toLockName(key), toTag(key));
         // By now, the job may belong to a later attempt.
         if (signal.aborted) return undefined;
+        hasFoundProcess ||= pids.length > 0;
         if (pids.length > 0) return pids;
-        // A process without the label may still have the lock.
+        // A process without the label may still have the lock. A frozen worker may keep thousands, so do not wait for it.
         isLocked ||= lock !== undefined && tryLock(lock, toLockName(key));
-        return isLocked ? undefined : [];
+        return isLocked || !hasFoundProcess ? undefined : [];
       };
       if ((!isLocked || isRetry) && !await terminateProcesses(findEarlierProcesses)) return undefined;
-      if (signal.aborted) return undefined;
+      if (signal.aborted || !isLocked) return undefined;
     }
     return this.#createAttempt(keys, locks[0], resources.move());
   }

@@ -92,7 +92,7 @@ export class JobHandler {
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, keys, delayPath), () => {
       this.#warn(
         "files",
-        `cannot run ${program}: too many open files; trying again: raise the limit (ulimit -n), or lower -j`,
+        `cannot run ${program}: too many open files; trying again: raise the limit (ulimit -n), or lower -j or --batch`,
       );
       return true;
     }).catch((error) => {
@@ -121,7 +121,7 @@ export class JobHandler {
     if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
-    log(`failed: ${summary}${jobCount > 1 ? "; it is split" : isDead ? "; the job is dead" : ""}`);
+    log(`failed: ${summary}${jobCount > 1 ? "; its halves run next" : isDead ? "; the job is dead" : ""}`);
     return { answer };
   }
 

@@ -23,8 +23,8 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const PLACES = ["mem:", "sqlite:", "dir:", "a hub"] as const;
 
-/** The runs in each place. `MODEL_RUNS` asks for more. */
-const RUNS = Number(Deno.env.get("MODEL_RUNS") ?? chooseCases({ quick: 2, slow: 25 }));
+/** The runs in each place. `OLLIE_MODEL_RUNS` asks for more. */
+const RUNS = Number(Deno.env.get("OLLIE_MODEL_RUNS") ?? chooseCases({ quick: 2, slow: 25 }));
 const STEPS = 40;
 const MINUTE_MS = 60_000;
 
@@ -107,7 +107,9 @@ class Model implements AsyncDisposable {
       const faults = {
         "in a paused group": this.#isPaused,
         "after its end": job.hasSucceeded || job.cancellation === "ended",
-        "outside its time": Date.now() < job.due || Date.now() > job.expires,
+        "too early": Date.now() < job.due,
+        // A hub's client measures the remaining time on a monotonic clock, which the model does not set.
+        "too late": Date.now() > job.expires && !(this.#bus instanceof HubBus),
         "twice at once": count((other) => other === job) > 1,
         "beside its topic": order === "topic" && count(({ topic }) => topic === job.topic) > 1,
         "beyond the limit": running.length > (limit ?? Infinity),
@@ -144,9 +146,8 @@ class Model implements AsyncDisposable {
         return isMissing || running.has(job) !== (state === "running") || failures !== job.failures;
       }).map((job) => ({ ...job, isInCall: running.has(job), listed: listed.get(job) }));
       return differences.length === 0;
-    }).catch((error) => {
-      assert.deepEqual(differences, []);
-      throw error;
+    }).catch((cause) => {
+      throw new Error(`the last listing differs in ${JSON.stringify(differences)}`, { cause });
     });
     for (const [job, { id, state, cancelling = false }] of listed) {
       assert.equal(state === "done", job.hasSucceeded, `${id} is ${state}`);

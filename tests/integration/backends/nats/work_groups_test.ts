@@ -64,7 +64,7 @@ testOnNats(
     const job = await take(jobs);
     assert.deepEqual([job.text(), job.attempt >= 2], ["x", true]);
     const [running] = await bus.groups?.jobs("g") ?? [];
-    assert.deepEqual([running.state, running.reason], ["running", "the worker vanished"]);
+    assert.deepEqual([running.state, running.reason], ["running", "the worker or its server vanished"]);
     await job.ack();
     assert.deepEqual(await bus.groups?.jobs("g"), []);
   },
