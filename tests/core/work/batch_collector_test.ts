@@ -89,6 +89,12 @@ test("a failed batch is halved until its bad job is alone", async (bus) => {
   assert.deepEqual([calls.length, dead, (await bus.jobs.list())[0].done], [19, 1, 499]);
 });
 
+test("one job that fails alone is not taken for an outage", async (bus) => {
+  await publishNumbers(bus, 8);
+  const { calls } = await drain(bus, { retries: 0 }, (jobs) => assert(jobs.every(({ detail }) => detail !== 1)));
+  assert.deepEqual(calls.map(({ length }) => length), [8, 4, 2, 1, 1, 2, 4]);
+});
+
 test("in an outage, the jobs of a failed batch run alone until one succeeds", async (bus) => {
   await publishNumbers(bus, 32);
   const { calls, dead } = await drain(bus, { retries: 0 }, ([first]) => assert(Number(first.detail) >= 9));
