@@ -47,6 +47,9 @@ const PAYLOAD_FD = 11;
 /** Characters of a job's key in its tag. The tags of the largest batch must fit into a variable of 128 KiB. */
 const TAG_LENGTH = 12;
 
+/** Number of descriptors that an idle worker has open, at most. */
+const OWN_DESCRIPTORS = 64;
+
 const AF_UNIX = 1;
 const SOCK_STREAM = 1;
 const EADDRINUSE = 98;
@@ -116,6 +119,9 @@ export interface Attempt extends Disposable {
   terminate(): Promise<void>;
 }
 
+/** The state of an earlier attempt that a new one has met. */
+export type EarlierAttempt = "ended" | "running";
+
 /** The attempts of this process. */
 export class Attempts implements AsyncDisposable {
   readonly #children: ChildProcesses;
@@ -144,37 +150,31 @@ export class Attempts implements AsyncDisposable {
   }
 
   /**
-   * Begins an attempt, once the processes of earlier ones have been ended.
+   * Begins an attempt, unless processes of earlier ones are left. It ends those.
    *
    * @param keys identifies each job among those of all buses and groups, in letters and digits
    * @param isRetry whether an earlier attempt has failed; its processes may have closed the lock
    * @param signal aborts the wait
-   * @returns `undefined` if the signal is aborted, or an earlier attempt could not be ended in time
    * @throws {SystemError} If there are too many open files.
    */
-  async begin(keys: readonly string[], isRetry: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
+  async begin(keys: readonly string[], isRetry: boolean, signal: AbortSignal): Promise<Attempt | EarlierAttempt> {
     using resources = new DisposableStack();
-    const locks = keys.map(() =>
-      IS_LINUX ? resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined
-    );
+    const openLock = () => resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0)));
+    const locks = IS_LINUX ? keys.map(openLock) : [];
     for (const [index, key] of keys.entries()) {
-      const lock = locks[index];
-      let isLocked = lock === undefined || tryLock(lock, toLockName(key));
-      let hasFoundProcess = false;
-      const findEarlierProcesses = async () => {
-        const pids = await this.#findProcesses(toLockName(key), toTag(key));
-        // By now, the job may belong to a later attempt.
-        if (signal.aborted) return undefined;
-        hasFoundProcess ||= pids.length > 0;
-        if (pids.length > 0) return pids;
-        // A process without the label may still have the lock. A frozen worker may keep thousands, so do not wait for it.
-        isLocked ||= lock !== undefined && tryLock(lock, toLockName(key));
-        return isLocked || !hasFoundProcess ? undefined : [];
-      };
-      if ((!isLocked || isRetry) && !await terminateProcesses(findEarlierProcesses)) return undefined;
-      if (signal.aborted || !isLocked) return undefined;
+      const takeLock = () => !IS_LINUX || tryLock(locks[index], toLockName(key));
+      const isLocked = takeLock();
+      if (isLocked && !isRetry) continue;
+      const findProcesses = () => this.#findProcesses(toLockName(key), toTag(key));
+      if ((await findProcesses()).length > 0) {
+        // Once the signal is aborted, the job may belong to a later attempt.
+        const find = () => findProcesses().then((pids) => pids.length > 0 && !signal.aborted ? pids : undefined);
+        return await terminateProcesses(find) ? "ended" : "running";
+      }
+      // A frozen worker, or a process without the label, may have the lock.
+      if (!isLocked && !takeLock()) return "running";
     }
-    return this.#createAttempt(keys, locks[0], resources.move());
+    return this.#createAttempt(keys, locks.at(0), resources.move());
   }
 
   #createAttempt(
@@ -246,9 +246,10 @@ export class Attempts implements AsyncDisposable {
   }
 }
 
-/** Returns the size of the batches whose locks take at most half of the descriptors that this process may open. */
+/** Returns the size of the batches whose locks take at most half of the descriptors that this process has left. */
 export function limitBatchSize(size: number, concurrency: number): number {
-  return IS_LINUX ? Math.min(size, Math.ceil(libc().getdtablesize() / 2 / concurrency)) : size;
+  const maxLocks = IS_LINUX ? Math.max(1, (libc().getdtablesize() - OWN_DESCRIPTORS) / 2) : Infinity;
+  return Math.min(size, Math.ceil(maxLocks / concurrency));
 }
 
 function toLockName(key: string): string {

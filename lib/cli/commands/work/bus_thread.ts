@@ -44,6 +44,8 @@ export interface StartWorkerMessage {
     Handler,
     "group" | "filters" | "concurrency" | "batch" | "options" | "drains" | "sendsReplies"
   >;
+  /** When the process started, in milliseconds since 1970. This thread starts later. */
+  readonly startedAt: number;
   readonly port: MessagePort;
 }
 
@@ -70,7 +72,7 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  * @returns the number of jobs that have died, if it has drained its group
  * @throws {BusError} If the worker cannot continue.
  */
-async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
+async function relayJobs(bus: RawBus, { settings, startedAt, port }: StartWorkerMessage): Promise<number | undefined> {
   const { group, filters, options, concurrency, batch, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
   if (bus.catalog !== undefined) await bus.identity();
@@ -85,7 +87,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   };
   // The bus may wait for a server without a limit.
   const checkDrain = drains
-    ? await Promise.race([beginDrain(bus, group, filters), waitForAbort(stopping.signal)])
+    ? await Promise.race([beginDrain(bus, settings, startedAt), waitForAbort(stopping.signal)])
     : undefined;
   if (stopping.signal.aborted) return undefined;
 
@@ -146,10 +148,14 @@ type CheckDrain = () => Promise<DrainStatus | undefined>;
  *
  * @throws {BusError} If the bus does not list its groups.
  */
-async function beginDrain({ groups }: RawBus, group: string, filters: Handler["filters"]): Promise<CheckDrain> {
+async function beginDrain(
+  { groups }: RawBus,
+  { group, filters }: StartWorkerMessage["settings"],
+  startedAt: number,
+): Promise<CheckDrain> {
   if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
   const drained = { groups, group, filters };
-  const earlierDeaths = await listEarlierDeaths(drained, Math.floor(performance.timeOrigin));
+  const earlierDeaths = await listEarlierDeaths(drained, startedAt);
   return () =>
     readDrainStatus(drained, earlierDeaths).catch((error) =>
       error instanceof BusError ? undefined : Promise.reject(error)

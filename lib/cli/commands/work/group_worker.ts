@@ -71,7 +71,8 @@ export async function runWorker(
     };
   });
   const settings = { group, filters, concurrency, batch, options, drains, sendsReplies };
-  thread.postMessage({ settings, port: port2 } satisfies StartWorkerMessage, [port2]);
+  const startedAt = Math.floor(performance.timeOrigin);
+  thread.postMessage({ settings, startedAt, port: port2 } satisfies StartWorkerMessage, [port2]);
   const listeners = new AbortController();
   const { signal } = listeners;
   if (stopped.aborted) send("stop");

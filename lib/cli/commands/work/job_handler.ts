@@ -33,7 +33,7 @@ import { parseDuration } from "../../../platform/time/duration.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import { toSignalStatus } from "../../signals.ts";
-import type { Attempts } from "./attempts.ts";
+import type { Attempts, EarlierAttempt } from "./attempts.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
 import { createDelayPath, takeDelayText } from "./delay_file.ts";
 import { buildBatchEnvironment, buildJobEnvironment } from "./environment.ts";
@@ -105,7 +105,9 @@ export class JobHandler {
       if (!this.#context.children.hasStarted(program)) throw result;
       return { answer: await this.#releaseUnstarted(result.message) };
     }
-    if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job, jobCount, log) };
+    // It takes seconds to end a process, in which an operator may pause the group. So the job is claimed again.
+    if (result === "ended") return { answer: { type: "release", reason: "ended the processes of an earlier attempt" } };
+    if (result === "running") return { answer: this.#postpone(job, jobCount, log) };
     if (result?.endedBy === "abort") {
       log(
         `was stopped: ${jobCount > 1 ? "a" : "the"} job was cancelled or restarted, or this worker has lost its lease`,
@@ -125,17 +127,20 @@ export class JobHandler {
     return { answer };
   }
 
-  /**
-   * Runs the command for a job. Returns `undefined` if it has not started, since the job is aborted or an earlier
-   * attempt still runs.
-   */
-  async #run(job: RawJob, keys: readonly string[], delayPath: string): Promise<CommandResult | undefined> {
+  /** Runs the command for a job, unless it meets an earlier attempt. Returns `undefined` if the job is aborted before. */
+  async #run(
+    job: RawJob,
+    keys: readonly string[],
+    delayPath: string,
+  ): Promise<CommandResult | EarlierAttempt | undefined> {
     const { command, timeoutMs, sendsReplies, batch } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
-    using attempt = await attempts.begin(keys, job.attempt > 1, signal);
-    if (attempt === undefined || signal.aborted) return undefined;
+    const begun = await attempts.begin(keys, job.attempt > 1, signal);
+    if (typeof begun === "string") return signal.aborted ? undefined : begun;
+    using attempt = begun;
+    if (signal.aborted) return undefined;
     const environment = (batch ? buildBatchEnvironment : buildJobEnvironment)(this.#context.environment, job);
     environment.push(toCString(`OLLIE_DELAY_FILE=${delayPath}`));
     const log = (text: string) => job.log(text);

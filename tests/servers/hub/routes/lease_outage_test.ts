@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { skipTime } from "../../../support/turns.ts";
 import { checkRenewalAfterOutage, leaseUntilOutage, startHub } from "./lease_outage.ts";
 
 for (const store of ["dir:", "sqlite:"]) {
@@ -25,6 +26,17 @@ Deno.test("a lease outlasts the downtime of its hub, and expires if its worker d
   assert(await readExpiry() <= Date.now() + 300_000);
   outage.prolong();
   await until("the job's death", async () => (await readJob())?.state === "dead");
+});
+
+Deno.test("a worker renews its lease at a hub that was frozen for longer", async () => {
+  using directory = temporaryDirectory();
+  const address = `sqlite:${directory.path}/bus`;
+  using outage = await leaseUntilOutage(address);
+  await using hub = await startHub(address);
+  assert.equal((await hub.post(`/${outage.token}/extend`)).status, 204);
+  outage.prolong();
+  skipTime(4000);
+  assert.equal((await hub.post(`/${outage.token}/extend`)).status, 204);
 });
 
 Deno.test("without a hub, an operator can cancel a job whose lease has run out", async () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, Running, startListening } from "../../../support/ollie.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { drainInBatches, publishRows } from "../../../cli/commands/work_batches.ts";
 import { checkAlone, isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
@@ -92,6 +92,25 @@ Deno.test("the next attempt of any job of a batch ends the command that has surv
   assert.equal(await other.stdout.next(), "alone");
 });
 
+Deno.test("a pause stops an attempt that has waited for the end of an earlier one", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const { id } = await bus.publish("color", "red");
+  const wait = `until [ -e ${path}/go ]; do sleep 0.01; done`;
+  const script = `exec >/dev/null 2>&1; trap ': >${path}/stopping' TERM; : >${path}/started; ${wait}`;
+  await using killed = await startWork(path, ["--backoff", "1ms"], script);
+  await until("the command", () => exists(`${path}/started`));
+  killGuard(killed.pid);
+  killed.signal("SIGKILL");
+  await using _other = await startWork(path, [], "true");
+  await until("the signal", () => exists(`${path}/stopping`));
+  await bus.groups.pause("g");
+  Deno.writeTextFileSync(`${path}/go`, "");
+  await until("the end of the attempt", async () => (await bus.groups.job("g", id))?.state !== "running");
+  assert.equal((await bus.groups.job("g", id))?.state, "retrying");
+});
+
 Deno.test("no job of a frozen worker's batch runs beside it, although its attempt has not counted", async () => {
   if (Deno.build.os !== "linux") return;
   using directory = temporaryDirectory();
@@ -120,7 +139,7 @@ Deno.test("a worker with few descriptors runs smaller batches", async () => {
   await publishRows(bus, 300);
   const work = [...OLLIE, "work", "-g", "g", "--batch", "300", "--drain", bus, "--", "wc", "-l"];
   await using worker = new Running(["sh", "-c", 'ulimit -n 256; exec "$@"', "sh", ...work]);
-  assert.deepEqual(await worker.stdout.take(3), ["128", "128", "44"]);
+  assert.deepEqual(await worker.stdout.take(4), ["96", "96", "96", "12"]);
 });
 
 Deno.test("the command of the largest batch starts", async () => {
