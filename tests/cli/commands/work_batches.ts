@@ -52,7 +52,10 @@ export async function checkPause(address: string): Promise<void> {
   await using bus = await openBus(address);
   await bus.jobs.pause("g");
   Deno.kill(pid, "SIGUSR1");
-  await until("jobs without a worker", async () => (await bus.jobs.jobs("g")).every(({ worker }) => !worker));
+  await until(
+    "jobs without a worker",
+    async () => (await bus.jobs.jobs("g")).every(({ worker }) => worker === undefined),
+  );
   const states = (await bus.jobs.jobs("g")).map(({ state, failures }) => `${state} ${failures}`);
   assert.deepEqual(states, Array(4).fill("waiting 0"));
 }

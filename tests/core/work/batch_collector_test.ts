@@ -110,9 +110,12 @@ for (const wait of ["fails", "waits to be full"]) {
       if (++callCount === 1 && wait === "fails") await bus.jobs.pause("g").then(() => assert.fail());
     }, { batchSize: wait === "fails" ? 4 : 5, batchWaitMs: FOR_EVER, retries: 0 });
     if (wait !== "fails") await untilHeld(bus, 4).then(() => bus.jobs.pause("g"));
-    const drained = worker.drain();
+    const drained = worker.drain().catch((error) => error);
     await until("the pause", async () => (await bus.jobs.list())[0].paused);
-    await until("jobs without a worker", async () => (await bus.jobs.jobs("g")).every(({ worker }) => !worker));
+    await until(
+      "jobs without a worker",
+      async () => (await bus.jobs.jobs("g")).every(({ worker }) => worker === undefined),
+    );
     assert.deepEqual([callCount, (await bus.jobs.list())[0].jobs.waiting], [Number(wait === "fails"), 4]);
     await bus.jobs.resume("g");
     assert.deepEqual(await drained, { dead: 0 });

@@ -4,6 +4,7 @@ import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { BusError } from "../../../../mod.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { runSql } from "./database.ts";
 
 Deno.test("an operator can list dead jobs while another one drops them", async () => {
   await using bus = new MemoryBus();
@@ -84,4 +85,24 @@ Deno.test("an operator cannot retry a cancelled job whose filter the group has l
   await bus.groups.cancel("g", ids);
   await bus.groups.removeFilter("g", "a");
   assert.equal(await bus.groups.retry("g", ids), 1);
+});
+
+Deno.test("a listing has a job that another process holds or starts meanwhile", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using jobs = bus.work("g", "a");
+  await bus.publish("a", "");
+  await takeJob(jobs);
+  const setState = (state: string) => runSql(directory.path, `UPDATE jobs SET state = '${state}'`)[Symbol.dispose]();
+  for (const [before, after] of [["running", "held"], ["held", "running"]]) {
+    for (let changedAt = 0; changedAt < 7; changedAt++) {
+      setState(before);
+      let [pageCount, jobCount] = [0, 0];
+      await bus.groups.scanJobs?.("g", undefined, ({ length }) => {
+        jobCount += length;
+        if (pageCount++ === changedAt) setState(after);
+      });
+      assert(jobCount > 0, `${after} after page ${changedAt}`);
+    }
+  }
 });
