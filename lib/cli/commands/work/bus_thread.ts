@@ -5,7 +5,6 @@
  * @module
  */
 import type { RawBus } from "../../../core/bus/bus.ts";
-import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { encodeEventJson } from "../../../core/event/json.ts";
@@ -17,6 +16,7 @@ import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { waitForAbort } from "../../../platform/async/timers.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
@@ -100,7 +100,7 @@ async function relayJobs(bus: RawBus, { settings, startedAt, port }: StartWorker
     try {
       // A server may have restarted with another bus, so ask each time.
       const identity = await bus.identity();
-      keys = await Promise.all(jobs.map(({ id }) => deriveIdentity(`${identity} ${group} ${id}`)));
+      keys = jobs.map(({ id }) => deriveKey(`${identity} ${group} ${id}`));
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       warn(group, `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
@@ -160,6 +160,11 @@ async function beginDrain(
     readDrainStatus(drained, earlierDeaths).catch((error) =>
       error instanceof BusError ? undefined : Promise.reject(error)
     );
+}
+
+/** Returns 32 hexadecimal digits. The asynchronous hash of Web Crypto would cost a job in a batch a tenth more. */
+function deriveKey(name: string): string {
+  return loadBuiltinModule("node:crypto").hash("sha256", name, "hex").slice(0, 32);
 }
 
 function postReport(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {
