@@ -10,4 +10,3 @@ await import("../../../backends/store/latest_pages_test.ts");
 await import("../../../backends/store/many_topics_test.ts");
 await import("../../../backends/store/work/claim_model_test.ts");
 await import("../../../backends/store/work/large_groups_test.ts");
-await import("../../../backends/store/work/worker_model_test.ts");
