@@ -30,11 +30,12 @@ Deno.test("ollie jobs -g lists the jobs of a group, with the first and last line
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   const [dead, running, waiting] = await threeJobs(bus);
-  const times = (await bus.groups.jobs("g")).map(({ since }) => since);
+  const listed = await bus.groups.jobs("g");
+  const [times, topics] = [listed.map(({ since }) => since), listed.map(({ topic }) => topic)];
   assert.deepEqual((await jobs("-g", "g", path)).split("\n"), [
-    `dead\t1\t${times[0]}\t\t${dead}\texit status 3: no disk`,
-    `running\t0\t${times[1]}\tme too\t${running}\t`,
-    `waiting\t0\t\t\t${waiting}\t`,
+    `dead\t1\t${times[0]}\t\t${dead}\texit status 3: no disk\t${topics[0]}`,
+    `running\t0\t${times[1]}\tme too\t${running}\t\t${topics[1]}`,
+    `waiting\t0\t\t\t${waiting}\t\t${topics[2]}`,
     "",
   ]);
   const lines = (await jobs("--json", "-g", "g", path)).trim().split("\n");

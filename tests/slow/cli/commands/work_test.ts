@@ -101,7 +101,7 @@ Deno.test("a restarted job keeps its place when its frozen worker is killed", as
   await bus.groups.retry("g", [id]);
   const { stdout } = await ollie(["jobs", "-g", "g", directory.path]);
   frozen.signal("SIGKILL");
-  assert.match(stdout, /^running\t.*kill the worker\nwaiting\t/);
+  assert.match(stdout, /^running\t.*kill the worker\tcolor\nwaiting\t/);
   assert.deepEqual([await other.stdout.next(), await other.stdout.next()], ["red", "blue"]);
 });
 

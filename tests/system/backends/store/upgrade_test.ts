@@ -25,7 +25,7 @@ async function checkSample(address: string): Promise<void> {
   const doctor = await ollie(["doctor", address]);
   assert.match(doctor.stdout, new RegExp(`^ok .* sound.* in format ${FORMAT}$`, "m"), doctor.stdout);
   assert.match(await succeed("later", address), /backup.*reminder:ann/s);
-  assert.match(await succeed("jobs", "list", "-s", "dead", address), /^dead\t.*exit status 3$/m);
+  assert.match(await succeed("jobs", "list", "-s", "dead", address), /^dead\t.*exit status 3\tmail\.dead$/m);
 }
 
 /** Returns the words before a command for which a directory is on a read-only disk. */
@@ -190,7 +190,7 @@ for (
     await shell(command, { cwd: directory.path });
     const [address, under] = [`sqlite:${directory.path}/copy`, mountReadOnly(directory.path)];
     assert.equal((await ollie(["events", "-e", "mail.*", address], { under })).stdout, `${MAILS.join("\n")}\n`);
-    assert.match((await ollie(["jobs", "list", address], { under })).stdout, /^dead\t.*exit status 3$/m);
+    assert.match((await ollie(["jobs", "list", address], { under })).stdout, /^dead\t.*exit status 3\tmail\.dead$/m);
     assert.match((await ollie(["pub", "-d", "1", address], { under })).stderr, /it is on a read-only disk/);
 
     await using subscriber = new Running([...under, ...OLLIE, "sub", "-m", "-f", "text", "-e", "color", address]);
