@@ -194,7 +194,7 @@ Deno.test("a job waits while the commands of others have all file descriptors", 
   );
   assert.deepEqual(await running.stderr.take(2), [
     "ollie work: working on the group g",
-    "ollie work: cannot run sh: too many open files; trying again: raise the limit (ulimit -n), or lower -j",
+    "ollie work: cannot run sh: too many open files; trying again: raise the limit (ulimit -n), or lower -j or --batch",
   ]);
   Deno.writeTextFileSync(`${path}/end`, "");
   assert.deepEqual((await running.stdout.take(40)).sort(), payloads);
