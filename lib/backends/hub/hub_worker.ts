@@ -217,7 +217,7 @@ export class HubWorker implements ClientObserver {
     this.#markJobLost(job, new BusError("conflict", prefixLocation(this.#client.name, reason)));
   }
 
-  #receiveJob({ job: name, group, attempt, event }: HubPayload<"__job">, text: string): void {
+  #receiveJob({ job: name, group, attempt, redelivered, event }: HubPayload<"__job">, text: string): void {
     const hub = this.#client.name;
     try {
       const received = toReceivedEvent(toReceivedEnvelope(event), text);
@@ -231,6 +231,7 @@ export class HubWorker implements ClientObserver {
         new RawJob(parts, {
           group,
           attempt,
+          isRedelivered: redelivered,
           signal: job.abortController.signal,
           answer: (answer) => this.#settleJob(job, answer),
           extend: (held) => this.#sendAction(job, { type: "extend", held }),

@@ -145,6 +145,8 @@ export interface JobOwner {
   readonly group: string;
   /** Number of this attempt, from 1 on. */
   readonly attempt: number;
+  /** Whether a worker has had the job before. `@default {attempt > 1}` */
+  readonly isRedelivered?: boolean | undefined;
   /** Aborted when the job is cancelled, or is not this worker's any more. */
   readonly signal: AbortSignal;
   /** Records an answer. Rejects if the group could not record it. */
@@ -210,6 +212,11 @@ export class RawJob extends RawEvent {
   /** Number of this attempt, from 1 on. Attempts that were released do not count. */
   get attempt(): number {
     return this.#owner.attempt;
+  }
+
+  /** Whether a worker has had the job before, also in an attempt that has not counted, or before an operator's retry. */
+  get isRedelivered(): boolean {
+    return this.#owner.isRedelivered ?? this.attempt > 1;
   }
 
   /**

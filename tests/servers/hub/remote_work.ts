@@ -57,7 +57,7 @@ export function testRemoteWork(kind: ServerKind): void {
     ];
     for (const [index, answer] of answers.entries()) {
       const job = await takeJob(jobs);
-      assert.deepEqual(job.headers, headers);
+      assert.deepEqual([job.headers, job.isRedelivered], [headers, index > 0]);
       job.log(` line ${index}\n\n`);
       await answer(job);
     }

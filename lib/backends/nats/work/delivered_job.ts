@@ -62,6 +62,7 @@ export interface WorkerState {
 export class DeliveredJob implements JobOwner {
   readonly group: string;
   readonly attempt: number;
+  readonly isRedelivered: boolean;
   readonly #lossController = new AbortController();
   readonly signal = this.#lossController.signal;
   /** When the worker received the job, in milliseconds since 1970. */
@@ -82,6 +83,7 @@ export class DeliveredJob implements JobOwner {
     this.#job = toAttemptedJob(delivery);
     this.group = context.consumer.group;
     this.attempt = this.#job.failures + 1;
+    this.isRedelivered = delivery.deliveries > 1 || delivery.record !== undefined;
     this.#delivery = delivery;
     this.#context = context;
     this.#worker = worker;

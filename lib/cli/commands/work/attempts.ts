@@ -45,7 +45,7 @@ const LOCK_FD = 10;
 const PAYLOAD_FD = 11;
 
 /** Characters of a job's key in its tag. The tags of the largest batch must fit into a variable of 128 KiB. */
-const TAG_LENGTH = 12;
+const TAG_LENGTH = 11;
 
 /** Number of descriptors that an idle worker has open, at most. */
 const OWN_DESCRIPTORS = 64;
@@ -55,21 +55,21 @@ const SOCK_STREAM = 1;
 const EADDRINUSE = 98;
 
 /**
- * A function for `sh` that prints the ids of the processes whose label begins with its first argument, or that have the
- * second one as a tag. Deno lets no program with restricted permissions read `/proc`, and the watchdog needs this
- * function after the worker has vanished.
+ * A function for `sh` that prints the ids of the processes whose label or tags contain a line of its argument. Deno lets
+ * no program with restricted permissions read `/proc`, and the watchdog needs this function after the worker has
+ * vanished.
  */
 const FIND_PROCESSES_SCRIPT = IS_LINUX
   ? `marked() {
-  grep -laF -e "OLLIE_LOCK=$1" \${2:+-e "$2"} /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
-  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD_FD} | grep -aF "memfd:$1" | while IFS=/ read -r _ _ pid _; do
+  grep -laF -e "$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
+  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD_FD} | grep -aF -e "$1" | while IFS=/ read -r _ _ pid _; do
     # Any user can open a file whose path has a newline, and so forge a line with the id of another process.
-    case $(ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD_FD}") in *"memfd:$1"*) echo "$pid" ;; esac
+    ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD_FD}" | grep -aF memfd: | grep -qaF -e "$1" && echo "$pid"
   done
 } 2>/dev/null`
   : `marked() {
-  ps -axEww -o pid= -o command= | grep -e "[O]LLIE_LOCK=$1" \${2:+-e "[O]LLIE_LOCK=[^ ]*$2"} |
-    while read -r pid _; do echo "$pid"; done
+  ps -axEww -o pid= -o command= | LC_ALL=C sed -n 's/^ *\\([0-9]*\\) .*[O]LLIE_LOCK=\\([^ ]*\\).*/\\1 \\2/p' |
+    grep -F -e "$1" | while read -r pid _; do echo "$pid"; done
 }`;
 
 /**
@@ -153,26 +153,24 @@ export class Attempts implements AsyncDisposable {
    * Begins an attempt, unless processes of earlier ones are left. It ends those.
    *
    * @param keys identifies each job among those of all buses and groups, in letters and digits
-   * @param isRetry whether an earlier attempt has failed; its processes may have closed the lock
+   * @param isRedelivered whether a worker has had one of the jobs before; its processes may lack the lock
    * @param signal aborts the wait
    * @throws {SystemError} If there are too many open files.
    */
-  async begin(keys: readonly string[], isRetry: boolean, signal: AbortSignal): Promise<Attempt | EarlierAttempt> {
+  async begin(keys: readonly string[], isRedelivered: boolean, signal: AbortSignal): Promise<Attempt | EarlierAttempt> {
     using resources = new DisposableStack();
-    const openLock = () => resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0)));
-    const locks = IS_LINUX ? keys.map(openLock) : [];
-    for (const [index, key] of keys.entries()) {
-      const takeLock = () => !IS_LINUX || tryLock(locks[index], toLockName(key));
-      const isLocked = takeLock();
-      if (isLocked && !isRetry) continue;
-      const findProcesses = () => this.#findProcesses(toLockName(key), toTag(key));
+    const locks = IS_LINUX ? keys.map(() => resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0)))) : [];
+    const takeLock = (index: number) => tryLock(locks[index], toLockName(keys[index]));
+    const busy = Array.from(locks.keys()).filter((index) => !takeLock(index));
+    if (isRedelivered || busy.length > 0) {
+      const findProcesses = () => this.#findProcesses(keys.map(toTag));
       if ((await findProcesses()).length > 0) {
         // Once the signal is aborted, the job may belong to a later attempt.
         const find = () => findProcesses().then((pids) => pids.length > 0 && !signal.aborted ? pids : undefined);
         return await terminateProcesses(find) ? "ended" : "running";
       }
-      // A frozen worker, or a process without the label, may have the lock.
-      if (!isLocked && !takeLock()) return "running";
+      // A frozen worker, or a process without the label, may have a lock.
+      if (!busy.every(takeLock)) return "running";
     }
     return this.#createAttempt(keys, locks.at(0), resources.move());
   }
@@ -217,23 +215,22 @@ export class Attempts implements AsyncDisposable {
       // A stopped process gets SIGTERM only when it continues. SIGCONT changes nothing in a running process.
       terminateProcesses(() => sendSignal(-processGroup, "SIGCONT") ? [-processGroup] : undefined),
       terminateProcesses(async () => {
-        const pids = await retryWhileOutOfDescriptors(() => this.#findProcesses(label), () => true);
+        const pids = await retryWhileOutOfDescriptors(() => this.#findProcesses([label]), () => true);
         // A second SIGTERM would interrupt a process that is cleaning up.
         return pids.length === 0 ? undefined : pids.filter((pid) => libc().getpgid(pid) !== processGroup);
       }),
     ]);
   }
 
-  /** Returns the ids of the processes whose label begins with a text, or that have a tag. */
-  async #findProcesses(label: string, tag = ""): Promise<number[]> {
+  /** Returns the ids of the processes that have one of some labels or tags. */
+  async #findProcesses(marks: readonly string[]): Promise<number[]> {
     const [reader, writer] = openPipe();
     let text = "";
     const reading = this.#children.read(reader, (bytes) => void (text += new TextDecoder().decode(bytes)));
     {
       using output = writer;
-      this.#children.start(["/bin/sh", "-c", `${FIND_PROCESSES_SCRIPT}\nmarked ${label} ${tag}`], this.#environment, {
-        1: output,
-      });
+      const script = `${FIND_PROCESSES_SCRIPT}\nmarked "$1"`;
+      this.#children.start(["/bin/sh", "-c", script, "sh", marks.join("\n")], this.#environment, { 1: output });
     }
     await reading;
     return Array.from(new Set(text.match(/^\d+$/gm)), Number);
@@ -256,8 +253,9 @@ function toLockName(key: string): string {
   return `ollie-${key}`;
 }
 
+/** Returns the tag of a job. The label of an attempt contains that of its first job. */
 function toTag(key: string): string {
-  return `,${key.slice(0, TAG_LENGTH)}`;
+  return `-${key.slice(0, TAG_LENGTH)}`;
 }
 
 /** Gives a socket a name, and returns whether no other socket has it. */

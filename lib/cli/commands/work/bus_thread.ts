@@ -35,6 +35,8 @@ export interface ReceivedJob {
   /** Identifies each job among those of all buses and groups, at whichever address a worker reaches its bus. */
   readonly keys: readonly string[];
   readonly attempt: number;
+  /** Whether a worker has had one of the jobs before. */
+  readonly isRedelivered: boolean;
   readonly event: EventParts;
 }
 
@@ -112,7 +114,8 @@ async function relayJobs(bus: RawBus, { settings, startedAt, port }: StartWorker
     // Transfer a copy, since the bus may still use a payload.
     const payload = batch ? concatBytes(jobs.flatMap((job) => [encodeEventJson(job), NEWLINE])) : job.payload.slice();
     const event = { id, time, topic, payload, headers: job.headers };
-    postReport(port, { type: "job", name, keys, attempt, event }, payload.buffer as ArrayBuffer);
+    const isRedelivered = jobs.some((job) => job.isRedelivered);
+    postReport(port, { type: "job", name, keys, attempt, isRedelivered, event }, payload.buffer as ArrayBuffer);
     const log = jobs.length > 1 ? createBatchLog(jobs) : undefined;
     const perform = (action: JobAction) => log && action.type === "log" ? log(action) : job.perform(action);
     const result = await new Promise<JobResult>((resolve) => pending.set(name, { perform, resolve }));

@@ -38,12 +38,14 @@ export async function runWorker(
   const running = new Map<string, { readonly stop: AbortController; readonly answered: Promise<void> }>();
   let failure: unknown;
 
-  async function answerJob({ name, keys, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
+  async function answerJob(received: ReceivedJob, signal: AbortSignal): Promise<void> {
+    const { name, keys, attempt, isRedelivered, event } = received;
     let result: JobResult = { answer: { type: "release" } };
     const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
     const job = new RawJob(event, {
       group,
       attempt,
+      isRedelivered,
       signal,
       answer: (answer) => sendAction(answer, result.value),
       extend: () => sendAction({ type: "extend" }),

@@ -137,7 +137,7 @@ export class JobHandler {
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
-    const begun = await attempts.begin(keys, job.attempt > 1, signal);
+    const begun = await attempts.begin(keys, job.isRedelivered, signal);
     if (typeof begun === "string") return signal.aborted ? undefined : begun;
     using attempt = begun;
     if (signal.aborted) return undefined;

@@ -459,3 +459,15 @@ Deno.test("a job is delivered again although another program has written over it
   await again.ack();
   assert.deepEqual(await bus.groups?.jobs("g"), []);
 });
+
+testOnNats("a job is redelivered after a release, and after an operator's retry", STREAM, async (bus) => {
+  await bus.publish("a", "x");
+  await using jobs = bus.work("g");
+  const first = await take(jobs);
+  await first.release();
+  const released = await take(jobs);
+  await released.fail();
+  await bus.groups?.retry("g");
+  const seen = [first, released, await take(jobs)].map(({ attempt, isRedelivered }) => [attempt, isRedelivered]);
+  assert.deepEqual(seen, [[1, false], [1, true], [1, true]]);
+});

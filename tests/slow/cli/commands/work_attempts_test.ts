@@ -92,6 +92,28 @@ Deno.test("the next attempt of any job of a batch ends the command that has surv
   assert.equal(await other.stdout.next(), "alone");
 });
 
+for (const place of ["a directory", "a hub"]) {
+  Deno.test(`a job that an operator retries ends the command of its batch that has survived, on ${place}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await using bus = new DirectoryBus(path);
+    for (const topic of ["first", "second"]) await bus.publish(topic, "");
+    const alone = checkAlone(`${path}/lock`);
+    await using killed = await startWork(path, ["--batch", "2"], `${alone}; exec sleep 1000`);
+    await killed.stdout.next();
+    killGuard(killed.pid);
+    killed.signal("SIGKILL");
+    await killed.status;
+    await until("the failure", async () => (await bus.groups.jobs("g")).every(({ state }) => state !== "running"));
+    assert.equal(await bus.groups.retry("g", (await bus.groups.jobs("g")).map(({ id }) => id)), 2);
+    const hub = place === "a hub" ? await startListening("hub", ["-l", "0", path]) : undefined;
+    await using _hub = hub?.running;
+    const address = hub?.address.replace("http", "ws") ?? path;
+    await using other = await startWork(address, ["-e", "second"], `echo $OLLIE_ATTEMPT; ${alone}`);
+    assert.deepEqual(await other.stdout.take(2), ["1", "alone"]);
+  });
+}
+
 Deno.test("a pause stops an attempt that has waited for the end of an earlier one", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
