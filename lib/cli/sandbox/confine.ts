@@ -19,7 +19,7 @@ import {
 } from "../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
-import { restrictAccess } from "./landlock.ts";
+import { type LandlockRules, REFUSED_RULES, restrictAccess } from "./landlock.ts";
 import { listRuntimeFiles } from "./runtime_files.ts";
 
 /** A file or a directory that a command line names, and that the subcommand may change. */
@@ -36,8 +36,11 @@ export interface WrittenFile {
   readonly busPath?: string;
 }
 
-/** Confines this thread, if the system has Landlock. A file that cannot be created fails again at its use. */
-export async function confine(namedFiles: readonly WrittenFile[]): Promise<void> {
+/**
+ * Confines this thread, and returns the rules; `undefined` if the system has no Landlock. A file that cannot be created
+ * fails again at its use.
+ */
+export async function confine(namedFiles: readonly WrittenFile[]): Promise<LandlockRules | undefined> {
   const files = namedFiles.map((file) => {
     try {
       return { ...file, path: inspectPath(file.path).path };
@@ -48,7 +51,7 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
   const directories = files.map(({ kind, path }) =>
     kind === "directory" ? findExistingPath(path) : getParentDirectory(path)
   );
-  if (!restrictAccess(directories)) return;
+  if (!restrictAccess({ writable: directories })) return undefined;
   caller.isConfined = true;
   const writable = new Map<WrittenFile, string[]>();
   for (const file of files) writable.set(file, await prepareFile(file));
@@ -61,11 +64,9 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
   const readable = buses.length === 0
     ? undefined
     : [...buses.map(({ path }) => findExistingPath(path)), ...listRuntimeFiles()];
-  if (!restrictAccess([...writable.values()].flat(), readable)) {
-    throw new CommandError(
-      "cannot confine this process: Landlock has refused its rules; run it in fewer nested sandboxes",
-    );
-  }
+  const rules = { writable: [...writable.values()].flat(), readable };
+  if (!restrictAccess(rules)) throw new CommandError(REFUSED_RULES);
+  return rules;
 }
 
 /** Creates a file if it is missing, and returns the paths that its use changes. */

@@ -33,14 +33,23 @@ const TRUNCATE = 1n << 14n;
 /** The rights from `REMOVE_DIR` to `REFER`, except `MAKE_SOCK`: a server listens outside its bus. */
 const CHANGE_DIRECTORY = 0b11_1101_1111_0000n;
 
+/** The error if {@linkcode restrictAccess} fails, although it has succeeded in this process before. */
+export const REFUSED_RULES =
+  "cannot confine this process: Landlock has refused its rules; run it in fewer nested sandboxes";
+
+/** The absolute paths that a thread may use. A path that is missing or contains a symbolic link allows nothing. */
+export interface LandlockRules {
+  readonly writable: readonly string[];
+  /** The only other paths at which it may read files. `@default {all}` */
+  readonly readable?: readonly string[] | undefined;
+}
+
 /**
  * Lets this thread write only to some files, and below some directories. A further call can only narrow that.
  *
- * @param paths absolute paths; a path that is missing or contains a symbolic link allows nothing
- * @param readable the only other paths at which it may read files `@default {all}`
  * @returns `false` if the system has no Landlock, or this program may not call it
  */
-export function restrictAccess(paths: readonly string[], readable?: readonly string[]): boolean {
+export function restrictAccess({ writable, readable }: LandlockRules): boolean {
   const library = Deno.build.os === "linux" ? tryOpenLibc(SYMBOLS) : undefined;
   if (library === undefined) return false;
   using resources = new DisposableStack();
@@ -54,7 +63,7 @@ export function restrictAccess(paths: readonly string[], readable?: readonly str
   resources.adopt(ruleset, calls.close);
   const addRule = (file: number, rights: bigint) =>
     calls.addRule(SYS_ADD_RULE, ruleset, RULE_PATH_BENEATH, BigInt64Array.of(rights, BigInt(file)), 0n) === 0;
-  for (const path of paths) {
+  for (const path of writable) {
     // This stays open. A rule belongs to an inode, and a 9P mount makes a new one for a file that is not in use.
     const file = openWithoutLinks(calls, path);
     // The system refuses the rights of a directory for another file.

@@ -1,27 +1,28 @@
 /**
  * Starts the worker of a server, with the permissions for its bus and its addresses.
  *
+ * A worker may also have to confine itself with Landlock, before it opens its bus or listens. It has the permission
+ * `ffi` only until then. WORKAROUND(Deno 2.9.10): It could inherit the confinement from a thread in between, but a worker
+ * that another worker starts waits up to a second for a debugger.
+ *
  * @module
  */
-import { openRawBus } from "../../backends/open_raw.ts";
-import { findBackend } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
-import { resolvePath } from "../../platform/files/paths.ts";
-import { PinnedPath } from "../../platform/files/pinned_path.ts";
-import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
-import type { Log } from "../../platform/runtime/callbacks.ts";
-import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { formatMissingPermission } from "../../platform/runtime/errors.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
-import { UnusableDatabaseError } from "../../platform/sqlite/unusable_database.ts";
 import { CommandError } from "../errors.ts";
-import { logLine } from "../output/failure.ts";
+import { locateModule } from "../modules.ts";
+import type { LandlockRules } from "./landlock.ts";
+import { prepareBus } from "./prepare_bus.ts";
+import type { PreparationReport, PreparationRequest } from "./preparing_thread.ts";
+import { listRuntimeFiles } from "./runtime_files.ts";
 import type { StartMessage } from "./worker.ts";
-import { checkFiles, listWrittenFiles } from "./written_files.ts";
+import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
 
-/** The description of a worker, in a form that can be sent to another thread. */
+/** The description of a worker. */
 export interface WorkerLaunch {
-  readonly module: string;
+  readonly module: URL;
   readonly access: readonly BusAccess[];
   readonly message: StartMessage<unknown>;
 }
@@ -29,63 +30,47 @@ export interface WorkerLaunch {
 /**
  * Prepares the bus, and starts its worker. The worker reports on the first port.
  *
- * @param confine confines this thread to the files of the bus once they exist, and returns whether it has
+ * @returns the worker; the exit status if the preparation has failed, and has reported why
  */
 export async function launchWorker(
   { module, access, message }: WorkerLaunch,
   ports: MessagePort[],
-  confine?: (files: readonly string[]) => boolean,
-): Promise<Worker> {
-  const address = await prepareBus(message.served.address, (text) => logLine(message.commandName, text));
-  const backend = findBackend(address);
-  const busAccess = await backend.access(address);
-  const isConfined = confine?.(busAccess.files ?? []);
-  const pinnedDirectory = isConfined && backend.name === "directory" ? busAccess.files?.[0] : undefined;
-  const worker = createSandboxedWorker(new URL(module), busAccess, ...access);
-  worker.postMessage({ ...message, served: { ...message.served, address }, caller, pinnedDirectory }, ports);
+): Promise<Worker | number> {
+  const { commandName, logFormat, caller, served, served: { address } } = message;
+  const bus = hasExposedFile(listWrittenFiles(address))
+    ? await prepareInThread({ commandName, logFormat, caller, address })
+    : await prepareBus(address, commandName);
+  if (typeof bus === "number") return bus;
+  const landlock = bus.rules ?? chooseExecutableRules(bus.access);
+  const worker = createSandboxedWorker(new URL(locateModule(module)), [bus.access, ...access], landlock !== undefined);
+  const start: StartMessage<unknown> = {
+    ...message,
+    served: { ...served, address: bus.address },
+    caller: bus.rules ? { ...caller, isConfined: true } : caller,
+    landlock,
+  };
+  worker.postMessage(start, ports);
   return worker;
 }
 
-/** Creates or migrates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
-async function prepareBus(address: string, log: Log): Promise<string> {
-  const backend = findBackend(address);
-  if (backend.locate === undefined) return address;
-  const { path } = await backend.locate(address);
-  if (backend.name === "sqlite") {
-    // The worker may not create files beside the database.
-    await using bus = await openRawBus(address, { log });
-    await bus.identity();
-    return `sqlite:${resolvePath(path)}`;
-  }
-  try {
-    // The worker may not read the parents. So it can neither check them, nor inherit from them, nor sync them.
-    // Without this permission, the start of the worker fails, and names the flag.
-    if (hasPermission("read", path)) createCheckedDirectories(path);
-  } catch (cause) {
-    throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
-  }
-  checkFiles(listWrittenFiles(address));
-  await prepareWork(path, log);
-  // WORKAROUND(Deno 2.9.6): Deno checks some calls against the path as it is written, and others against the path
-  // without links.
-  return `dir:${resolvePath(path)}`;
+function prepareInThread(request: PreparationRequest): Promise<PreparationReport> {
+  const thread = new Worker(locateModule(new URL("./preparing_thread.ts", import.meta.url)), { type: "module" });
+  const { port1: port, port2: remote } = new MessageChannel();
+  thread.postMessage(request, [remote]);
+  return new Promise<PreparationReport>((resolve) => port.onmessage = ({ data }) => resolve(data)).finally(() => {
+    port.close();
+    thread.terminate();
+  });
 }
 
 /**
- * Creates or migrates `work/`. The worker could not name a process that prevents the migration. And while `work/` is
- * missing, a newer version could create it in a format that this server cannot use.
+ * Returns the rules for a private bus. WORKAROUND(Deno 2.9.6): An executable checks no permission when it loads a module,
+ * and `registerHooks` can name any file as a module. Deno 2.9.8 adds that check. This function can go once the tests of
+ * the sandbox pass without it on a newer executable.
  */
-async function prepareWork(path: string, log: Log): Promise<void> {
-  const { SharedDatabase } = await import("../../backends/directory/work/database.ts");
-  await using database = new SharedDatabase(new PinnedPath(path), { log });
-  try {
-    await database.create();
-  } catch (error) {
-    // After another failure, the server still serves the events, and reports that it is not ready.
-    if (error instanceof UnusableDatabaseError && error.code !== "unavailable") {
-      throw database.toBusError(`open ${path}`, error);
-    }
-  }
+function chooseExecutableRules({ files = [] }: BusAccess): LandlockRules | undefined {
+  const isNeeded = Deno.build.standalone && Deno.build.os === "linux" && hasPermission("ffi");
+  return isNeeded ? { writable: files, readable: listRuntimeFiles() } : undefined;
 }
 
 /** The resources that a worker may use. */
@@ -97,7 +82,7 @@ type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
  * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
  * if the bus does not work in a worker.
  */
-function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Worker {
+function createSandboxedWorker(module: URL, access: readonly BusAccess[], ffi: boolean): Worker {
   if (access.some(({ isNative }) => isNative)) {
     throw new CommandError(
       "cannot use this bus here: its native library does not run in this command's sandbox, a Web Worker; " +
@@ -111,7 +96,7 @@ function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Wo
     discoversHosts: access.some(({ discoversHosts }) => discoversHosts),
   };
   try {
-    return startWorker(module, mergedAccess);
+    return startWorker(module, mergedAccess, ffi);
   } catch (error) {
     const reason = error instanceof Deno.errors.NotCapable
       ? describeMissingPermission(mergedAccess)
@@ -141,10 +126,10 @@ function describeMissingPermission({ files, sockets, hosts }: WorkerAccess): str
   return formatMissingPermission(name, resource);
 }
 
-function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
+function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess, ffi: boolean): Worker {
   const paths = [...files, ...sockets];
   const sys = hasPermission("sys", "statfs") && files.length > 0 ? ["statfs"] : false;
-  const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
+  const otherPermissions = { import: listImportHosts(module), env: false, ffi, run: false, sys };
   // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
   const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
   return new Worker(module, {

@@ -13,7 +13,6 @@ import { caller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { CommandError } from "../errors.ts";
-import { locateModule } from "../modules.ts";
 import type { BackendFlags } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { parseRetention } from "../options/limits.ts";
@@ -21,9 +20,8 @@ import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
 import { toServiceStatus } from "../signals.ts";
-import { launchWorker, type WorkerLaunch } from "./launch.ts";
+import { launchWorker } from "./launch.ts";
 import type { SandboxReport, ServedBus } from "./worker.ts";
-import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
 
 /**
  * Maximum time for the worker to stop, or to report that it still stores events, in milliseconds. It is longer than the
@@ -91,12 +89,9 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
   checkUnstableFlags();
   const { port1: port, port2: remote } = new MessageChannel();
   const message = { commandName, served, settings, proxies: readProxyVariables(), logFormat: log, socketCalls, caller };
-  const isExposed = hasExposedFile(listWrittenFiles(served.address));
-  const launch = isExposed || (Deno.build.standalone && Deno.build.os === "linux")
-    ? launchConfinedWorker
-    : launchWorker;
   const ports = [remote, ...socketCalls ? [socketCalls] : [], ...transferred];
-  const worker = await launch({ module: locateModule(module), access, message }, ports);
+  const worker = await launchWorker({ module, access, message }, ports);
+  if (typeof worker === "number") return worker;
   let killTimer: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -152,10 +147,4 @@ function checkUnstableFlags(): void {
     `cannot start the sandbox: Deno needs ${flags}; add them to deno run, or install again: ` +
       `deno install --global --force --name ollie --allow-all ${flags} ${quoteShellWord(Deno.mainModule)}`,
   );
-}
-
-function launchConfinedWorker(launch: WorkerLaunch, ports: MessagePort[]): Worker {
-  const thread = new Worker(locateModule(new URL("./confined_thread.ts", import.meta.url)), { type: "module" });
-  thread.postMessage(launch, ports);
-  return thread;
 }

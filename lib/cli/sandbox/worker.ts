@@ -17,6 +17,7 @@ import { declareLastingThread } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setUpLog } from "../output/log.ts";
+import { type LandlockRules, REFUSED_RULES, restrictAccess } from "./landlock.ts";
 
 /** Time between two checks that the directory of a confined worker is in place, in milliseconds. */
 const DIRECTORY_POLL_MS = 1000;
@@ -33,8 +34,8 @@ export interface StartMessage<Settings> {
   readonly logFormat?: LogFormat;
   readonly socketCalls?: MessagePort;
   readonly caller: Caller;
-  /** The directory of the bus, if Landlock confines the worker to it. */
-  readonly pinnedDirectory?: string;
+  /** The rules by which the worker confines itself. It must succeed if {@linkcode caller} counts as confined. */
+  readonly landlock?: LandlockRules | undefined;
 }
 
 /** The bus that a server serves. */
@@ -90,6 +91,8 @@ export function serveSandboxed<Settings, Ready = void>(
     const [port] = event.ports;
     const message: StartMessage<Settings> = event.data;
     const { commandName, served, settings, proxies, logFormat, socketCalls } = message;
+    // Until here, only Ollie's own modules have run, and they have read nothing from a client or the bus.
+    const isConfined = confineWorker(message.landlock);
     Object.assign(caller, message.caller);
     if (socketCalls !== undefined) delegateSocketCalls(socketCalls);
     cacheProxyVariables(proxies);
@@ -108,7 +111,9 @@ export function serveSandboxed<Settings, Ready = void>(
     const log = (message: string) => logLine(commandName, message, { level: "warning" });
     try {
       await using resources = new AsyncDisposableStack();
-      if (message.pinnedDirectory !== undefined) watchPinnedDirectory(message.pinnedDirectory, failed.resolve);
+      if (caller.isConfined && !isConfined) throw new CommandError(REFUSED_RULES);
+      const [, directory] = /^dir:(.*)/s.exec(served.address) ?? [];
+      if (isConfined && directory !== undefined) watchPinnedDirectory(directory, failed.resolve);
       await serve(settings, {
         commandName,
         stopped: stopped.promise,
@@ -122,6 +127,15 @@ export function serveSandboxed<Settings, Ready = void>(
     }
     report({ ended: 0 });
   }, { once: true });
+}
+
+/** Applies the rules, and gives up the permission that this takes. Returns whether the worker is confined. */
+function confineWorker(rules: LandlockRules | undefined): boolean {
+  try {
+    return rules !== undefined && restrictAccess(rules);
+  } finally {
+    Deno.permissions.revokeSync({ name: "ffi" });
+  }
 }
 
 /**

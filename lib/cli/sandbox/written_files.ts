@@ -10,6 +10,7 @@ import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { WrittenFile } from "./confine.ts";
+import type { LandlockRules } from "./landlock.ts";
 
 /** How a subcommand uses the files of its bus. */
 export interface FileUsage extends Pick<WrittenFile, "creates" | "isSource" | "permissions"> {
@@ -81,14 +82,17 @@ function inspectFile({ kind, path }: WrittenFile, inspect: typeof inspectPath): 
  * Confines this thread to some files, if other users can change one of them. Call it before the process
  * opens them, and before it drops its permissions.
  *
+ * @returns the rules, if it has confined the thread
  * @throws {CommandError} If another user has prepared one of them, or root cannot be confined.
  */
-export async function confineIfExposed(files: readonly WrittenFile[]): Promise<void> {
-  if (!hasExposedFile(files)) return;
+export async function confineIfExposed(files: readonly WrittenFile[]): Promise<LandlockRules | undefined> {
+  if (!hasExposedFile(files)) return undefined;
   // Without this permission there is no Landlock, and the program may not be allowed to read further modules.
-  if (hasPermission("ffi")) {
-    const { confine }: typeof import("./confine.ts") = await importModule(new URL("./confine.ts", import.meta.url));
-    await confine(files);
-  }
+  const rules = hasPermission("ffi") ? await (await loadConfinement()).confine(files) : undefined;
   checkFiles(files);
+  return rules;
+}
+
+function loadConfinement(): Promise<typeof import("./confine.ts")> {
+  return importModule(new URL("./confine.ts", import.meta.url));
 }
