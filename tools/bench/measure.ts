@@ -24,6 +24,7 @@ export type Unit =
   | "% of frames"
   | "frames"
   | "events"
+  | "cells"
   | "wake-ups/s";
 
 /** A line of a table of docs/benchmarks-all.md. */

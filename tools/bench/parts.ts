@@ -19,6 +19,7 @@ import { benchMqtt } from "./mqtt.ts";
 import { benchNats } from "./nats.ts";
 import { benchNatsCluster } from "./nats_cluster.ts";
 import { benchNinep } from "./ninep.ts";
+import { benchOperations } from "./operations/mod.ts";
 import { benchPauses } from "./pauses/mod.ts";
 import { benchRedis } from "./redis.ts";
 import { formatTable } from "./report.ts";
@@ -37,6 +38,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   keys: benchSqliteKeys,
   aged: benchAged,
   pauses: benchPauses,
+  operations: benchOperations,
   million: benchMillion,
   retention: benchRetention,
   home: benchHome,

@@ -3,7 +3,12 @@
  *
  * @module
  */
-import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
+import {
+  type DelayedEvent,
+  type DelayedEvents,
+  type DelayedQuery,
+  matchesDelayedQuery,
+} from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { formatJobAction } from "../../core/work/fields.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
@@ -13,6 +18,7 @@ import {
   type DeadJobsOptions,
   type GroupStatus,
   type JobDetails,
+  type JobRange,
   type JobState,
   type JobStatus,
   type ListedJob,
@@ -132,6 +138,10 @@ export class HubGroups implements RawWorkGroups {
     return await this.#api.requestJson("GET", `${formatGroupPath(group)}?${parameters}`);
   }
 
+  firstJobs(group: string, { states, order, limit }: JobRange): Promise<ListedJob[]> {
+    return this.jobs(group, states, { order, limit: String(limit) });
+  }
+
   async job(group: string, id: string): Promise<JobDetails | undefined> {
     const response = await this.#fetchJobPart(group, "job", id);
     return response && this.#api.parse<JobDetails>(response);
@@ -241,9 +251,9 @@ export class HubDelayedEvents implements DelayedEvents {
     this.#api = new HubApi(transport, "delayed events");
   }
 
-  async list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+  async list(query: DelayedQuery = {}): Promise<readonly DelayedEvent[]> {
     const events = await this.#api.requestJson<(DelayedEvent & { readonly tz?: string })[]>("GET", "later");
-    return events.filter((event) => author === undefined || event.author === author)
+    return events.filter((event) => matchesDelayedQuery(event, query))
       .map(({ tz, ...event }) => tz === undefined ? event : { ...event, timeZone: tz });
   }
 

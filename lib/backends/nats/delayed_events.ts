@@ -17,7 +17,13 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
-import { compareDueTimes, type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
+import {
+  compareDueTimes,
+  type DelayedEvent,
+  type DelayedEvents,
+  type DelayedQuery,
+  parseDueTime,
+} from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
@@ -330,11 +336,13 @@ export class NatsDelayedEvents implements DelayedEvents {
     return sourceCheck;
   }
 
-  list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+  list(query: DelayedQuery = {}): Promise<readonly DelayedEvent[]> {
     return this.#busStream.requestOnce("list the delayed events", async () => {
       const stream = (await this.#sideStream.open(false))?.stream;
       if (stream === undefined) return [];
-      const listing = author === undefined ? this.#index.listAll(stream) : this.#index.listByAuthor(stream, author);
+      const listing = (query.author ?? query.topic) === undefined
+        ? this.#index.listAll(stream)
+        : this.#index.listMatching(stream, query);
       const schedules = (await listing).toSorted((a, b) => a.sequence - b.sequence);
       return (await Promise.all(schedules.map(toDelayedEvent))).sort(compareDueTimes);
     });
@@ -481,8 +489,10 @@ async function addSource(stream: Stream, source: string, filter: string): Promis
   if (hasSource(config)) return config;
   await stream.checkSettings("schedule");
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
+  // WORKAROUND(NATS 2.15.4): The server searches the stream for messages of a new source, and takes no event meanwhile.
+  // It does so in one pass only if the same update allows TTLs. Otherwise it walks a block's subjects for each event.
   return await updateConfig(
     stream,
-    ({ config }) => hasSource(config) ? {} : { sources: [...config.sources ?? [], added] },
+    ({ config }) => hasSource(config) ? {} : { sources: [...config.sources ?? [], added], allow_msg_ttl: true },
   );
 }

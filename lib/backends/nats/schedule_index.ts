@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { DelayedEvent } from "../../core/bus/delayed.ts";
+import { type DelayedEvent, type DelayedQuery, matchesDelayedQuery } from "../../core/bus/delayed.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import { FairSingleFlight } from "../../platform/async/single_flight.ts";
 import type { StoredMsg } from "./library.ts";
@@ -57,14 +57,16 @@ export class ScheduleIndex {
     });
   }
 
-  /** Lists the schedules of one author, in any order. Of the others, it reads only those that are new. */
-  async listByAuthor(stream: Stream, author: string): Promise<readonly Schedule[]> {
+  /** Lists the schedules of one author or topic, in any order. Of the others, it reads only those that are new. */
+  async listMatching(stream: Stream, query: DelayedQuery): Promise<readonly Schedule[]> {
     await this.#updates.runShared("new", () => this.#update(stream, "new"));
     const checks: Promise<Schedule | undefined>[] = [];
     for (const [subject, known] of this.#schedules) {
-      if (known.author === author) checks.push(this.#confirm(stream, subject, known));
+      if (matchesDelayedQuery(known, query)) checks.push(this.#confirm(stream, subject, known));
     }
-    return (await Promise.all(checks)).flatMap((schedule) => schedule?.author === author ? schedule : []);
+    return (await Promise.all(checks)).flatMap((schedule) =>
+      schedule && matchesDelayedQuery(schedule, query) ? schedule : []
+    );
   }
 
   /** Reads a schedule again if it may have ended, and forgets it if it has. */

@@ -48,6 +48,7 @@ export const LEDGER_SCHEMA: readonly string[] = [
   `CREATE TABLE schedules (version INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, due TEXT NOT NULL,
     topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
   "CREATE INDEX by_due ON schedules (due)",
+  "CREATE INDEX schedules_by_topic ON schedules (topic)",
   "CREATE INDEX recurring ON schedules (since) WHERE since NOT NULL",
   `CREATE INDEX by_author ON schedules (${SCHEDULE_AUTHOR}) WHERE ${SCHEDULE_AUTHOR} NOT NULL`,
 ];

@@ -6,7 +6,7 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import type { OnPage } from "../../core/bus/catalog.ts";
-import { compareDueTimes, type DelayedEvent, type DelayedEvents } from "../../core/bus/delayed.ts";
+import { compareDueTimes, type DelayedEvent, type DelayedEvents, type DelayedQuery } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness, isKeyForMs } from "../../core/bus/publish/options.ts";
 import { formatDueKey, hashScheduleKey, isKeyedScheduleId, unscopeKey } from "../../core/bus/publish/recurrence.ts";
@@ -136,14 +136,17 @@ export class Schedules implements DelayedEvents {
     return started.then(({ storing }) => storing);
   }
 
-  async list(options: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+  async list(query: DelayedQuery = {}): Promise<readonly DelayedEvent[]> {
     const events = new Map<string, DelayedEvent>();
-    await this.scan(options, (page) => page.forEach((event) => events.set(event.id, event)));
+    await this.scan(query, (page) => page.forEach((event) => events.set(event.id, event)));
     return [...events.values()].sort(compareDueTimes);
   }
 
-  async scan({ author }: { readonly author?: string }, onPage: OnPage<DelayedEvent>): Promise<void> {
-    const [condition, ...values] = author === undefined ? ["true"] : [`${SCHEDULE_AUTHOR} = ?`, author];
+  async scan({ author, topic }: DelayedQuery, onPage: OnPage<DelayedEvent>): Promise<void> {
+    const byAuthor = author === undefined ? "true" : `${SCHEDULE_AUTHOR} = ?`;
+    // An author may have all schedules. The plus keeps SQLite from searching by that index.
+    const condition = topic === undefined ? byAuthor : `+(${byAuthor}) AND topic = ?`;
+    const values = [author, topic].filter((value) => value !== undefined);
     // In the order of `due`, the pages would miss a schedule that is moved to an earlier time meanwhile.
     const select = `${SELECT_LISTED} WHERE ${condition} AND version > ? ORDER BY version LIMIT ${LISTING_PAGE_SIZE}`;
     await this.#use("list", async (sql) => {

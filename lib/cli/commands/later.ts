@@ -83,12 +83,10 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", ...resolved.permissions);
   requireBus(resolved.location);
 
-  const { author } = values;
-  const hasTopic = ({ topic }: DelayedEvent) => topic === (values.topic ?? topic);
-  const list = async () => (await later.list({ author })).filter(hasTopic);
+  const { author, topic } = values;
+  const list = () => later.list({ author, topic });
   if (!isCancelling) {
-    const scan: Listing<DelayedEvent>["scan"] = (onPage) =>
-      later.scan?.({ author }, (page) => onPage(page.filter(hasTopic)));
+    const scan: Listing<DelayedEvent>["scan"] = (onPage) => later.scan?.({ author, topic }, onPage);
     await printEvents({ scan, list }, values.json);
     return 0;
   }
@@ -101,7 +99,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let status = 0;
   for (const id of ids) {
     // An id, or a key with its topic, needs no listing. Only the key of another author does.
-    const cancel = () => values.topic === undefined ? later.cancel(id) : later.cancelKey(values.topic, id);
+    const cancel = () => topic === undefined ? later.cancel(id) : later.cancelKey(topic, id);
     if (author === undefined && await cancel()) continue;
     const foundIds = findIds(await list(), id);
     if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;

@@ -40,21 +40,33 @@ export function compareDueTimes(a: DelayedEvent, b: DelayedEvent): number {
   return a.time === b.time ? 0 : a.time < b.time ? -1 : 1;
 }
 
+/** Selects some delayed and recurring events. A store does not read the others. */
+export interface DelayedQuery {
+  /** The user who has scheduled the events. */
+  readonly author?: string | undefined;
+  /** The topic of the events, which is not a filter. */
+  readonly topic?: string | undefined;
+}
+
+/** Whether a query selects an event. */
+export function matchesDelayedQuery(event: DelayedQuery, { author, topic }: DelayedQuery): boolean {
+  return (author === undefined || event.author === author) && (topic === undefined || event.topic === topic);
+}
+
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
 export interface DelayedEvents {
   /**
    * Lists the delayed and recurring events in the order in which they are due, and then in which they were scheduled.
    *
-   * @param options with `author`, lists only the events of that user. A store then does not read those of others
    * @throws {BusError} If the events cannot be read.
    */
-  list(options?: { readonly author?: string | undefined }): Promise<readonly DelayedEvent[]>;
+  list(query?: DelayedQuery): Promise<readonly DelayedEvent[]>;
 
   /**
    * Passes on the events of `list` in the order in which they were scheduled, without holding them all. Only a
    * directory, a SQLite bus and `mem:` have this method.
    */
-  scan?(options: { readonly author?: string | undefined }, onPage: OnPage<DelayedEvent>): Promise<void>;
+  scan?(query: DelayedQuery, onPage: OnPage<DelayedEvent>): Promise<void>;
 
   /**
    * Counts the events of each kind, and lists a range of one kind or of all, without reading the others. Only a

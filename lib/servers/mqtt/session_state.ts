@@ -48,9 +48,14 @@ type SubscriptionState = SubscriptionOptions & { readonly filterCount: number };
 /** Returns the text for the state of a session. */
 export function formatState(session: MqttSession, producer: SessionProducer): string {
   const { feed, subscriptions, inFlight, awaitingPubrel, lastPacketId, hasUsedNoLocal } = session;
+  const retained: SessionState["retained"][number][] = [];
+  // A session may have thousands of subscriptions, so this allocates nothing for an ordinary one.
+  for (const { route, retained: request } of subscriptions.values()) {
+    if (request !== undefined) retained.push([route.text, request.lastExact]);
+  }
   const state: SessionState = {
-    ...feed === undefined ? { positions: [], routes: [] } : describeFeed(feed, subscriptions),
-    retained: [...subscriptions].flatMap(([filter, { retained }]) => retained ? [[filter, retained.lastExact]] : []),
+    ...feed === undefined ? { positions: [], routes: [] } : describeFeed(feed),
+    retained,
     inFlight: [...inFlight],
     received: [...awaitingPubrel.keys().filter((id) => !producer.isUnsettled(id))],
     producer: producer.toState(),
@@ -62,14 +67,14 @@ export function formatState(session: MqttSession, producer: SessionProducer): st
 
 function describeFeed(
   feed: Feed,
-  subscriptions: MqttSession["subscriptions"],
 ): Pick<SessionState, "positions" | "routes"> {
   const { mark } = feed;
   const isAhead = (other: Mark | undefined): other is Mark => other !== undefined && other.count > mark.count;
   const isKept = ({ keptUntil }: Route) => keptUntil > mark.count;
   const routes = [...feed.routes].filter((route) => {
     if (route.end !== undefined) return isAhead(route.end);
-    return isAhead(route.start) || (isKept(route) && subscriptions.get(route.text)?.options.qos === 0);
+    // A route that is kept for ever has QoS 1 or 2 now.
+    return isAhead(route.start) || (isKept(route) && route.keptUntil < Infinity);
   });
   const marks = routes.flatMap(({ start, end }) => [start, end]).filter(isAhead).sort((a, b) => a.count - b.count);
   const positions = new Map([mark, ...marks].map(({ count, position }) => [count, position]));

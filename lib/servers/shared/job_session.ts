@@ -42,6 +42,12 @@ export interface TakenJob {
   readonly job: RawJob;
 }
 
+/** Returns the request with which a server joins a group for its client. */
+export function toProxyRequest({ options, ...request }: WorkRequest, { name, visitor }: JobClient): WorkRequest {
+  const worker = [visitor?.name, options.worker ?? name].filter(Boolean).join(" ");
+  return { ...request, options: { ...options, worker, address: visitor?.record.address, proxy: true } };
+}
+
 /** The jobs of one client in one group. */
 export class JobSession {
   readonly request: WorkRequest;
@@ -65,9 +71,8 @@ export class JobSession {
     this.request = request;
     this.#client = client;
     client.visitor?.checkJoin(request);
-    const { group, filters, options } = request;
-    const worker = [client.visitor?.name, options.worker ?? client.name].filter(Boolean).join(" ");
-    this.#jobs = bus.work(group, filters, { ...options, worker, address: client.visitor?.record.address, proxy: true });
+    const { group, filters, options } = toProxyRequest(request, client);
+    this.#jobs = bus.work(group, filters, options);
     const { capacity } = client;
     if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }

@@ -30,9 +30,10 @@ export async function buildGrownBus(directory: string): Promise<void> {
   Deno.writeTextFileSync(`${directory}/tokens`, [...callers, ...devices].join(""), { mode: 0o600 });
 }
 
-async function runInBatches(count: number, run: (i: number) => Promise<unknown>): Promise<void> {
+/** Calls a function for each number below a count, a thousand at a time. */
+export async function runInBatches(count: number, run: (i: number) => Promise<unknown>): Promise<void> {
   for (let first = 0; first < count; first += BATCH_SIZE) {
-    await Promise.all(Array.from({ length: BATCH_SIZE }, (_, i) => run(first + i)));
+    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - first) }, (_, i) => run(first + i)));
   }
 }
 

@@ -32,6 +32,7 @@ import type { MovedLog } from "../move/moved_log.ts";
 import { isMovedPosition, MovedReplay } from "../move/moved_replay.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { createRemovedGap, toPage } from "./gap.ts";
+import { findSequenceBeforeLast } from "./last_search.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
 import type { Purges } from "./purges.ts";
 import { type Batch, StreamReplay } from "./replay.ts";
@@ -39,10 +40,6 @@ import { fetchOffset, findResumption } from "./rollback.ts";
 import type { StreamSource } from "./sources.ts";
 import type { Stream, StreamState } from "./stream.ts";
 import { findSequenceBefore, findSequenceBeforeTime, replayHeaders } from "./time_search.ts";
-
-/** Number of events that a search for the last few reads at first, and its growth from one attempt to the next. */
-const INITIAL_WINDOW_SIZE = 256;
-const WINDOW_GROWTH = 4;
 
 /**
  * Assumed maximum time until NATS stores an event, in milliseconds. A cluster may do so after the publish timed out.
@@ -223,7 +220,8 @@ export class NatsLog implements Log<Offset> {
     }
     if (from === "start") return { after: { ...createOffset(id, first - 1), purges } };
     if ("since" in from) {
-      return await startAfter(await findSequenceBeforeTime(this.#stream, this.#moved, from.since, last, signal));
+      const search = { since: from.since, last, signal, filters: this.#query.filters };
+      return await startAfter(await findSequenceBeforeTime(this.#stream, this.#moved, search));
     }
     return await startAfter(from.last === 0 ? last : await this.#findSequenceBeforeLast(from.last, from.before));
   }
@@ -263,10 +261,7 @@ export class NatsLog implements Log<Offset> {
     return resume(after, createRemovedGap(stream, removed));
   }
 
-  /**
-   * Returns the sequence before the last few events that match. JetStream has no such query. So this reads a
-   * growing window at the end of the stream, without payloads.
-   */
+  /** Returns the sequence before the last few events that match. */
   async #findSequenceBeforeLast(count: number, beforeId: string | undefined): Promise<number> {
     const { filters, matches, before, includeExpired, signal } = this.#query;
     const state = await this.#readState();
@@ -277,20 +272,11 @@ export class NatsLog implements Log<Offset> {
     const isCounted = (event: RawEvent) =>
       !isMarker(event) && matches(event.topic) &&
       (before === undefined || event.time < before) && (includeExpired || !isExpired(event));
-    for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
-      const after = Math.max(state.first - 1, last - window);
-      const coversWholeStream = after === state.first - 1;
-      using replay = replayHeaders(this.#stream, { after }, signal, filters);
-      // The subjects may match more events than the filters do, but not fewer.
-      if (!coversWholeStream && await replay.countPending() < count) continue;
-      let found: number[] = [];
-      for await (const events of replay.readEvents(last)) {
-        for (const event of events) if (isCounted(event)) found.push(parseSequence(event));
-        if (found.length > 2 * count) found = found.slice(-count);
-      }
-      if (found.length >= count) return found[found.length - count] - 1;
-      if (coversWholeStream) return after;
-    }
+    const replayAfter = (after: number) => replayHeaders(this.#stream, { after }, signal, filters);
+    return await findSequenceBeforeLast(
+      { floor: state.first - 1, last, head: state.last, replayAfter, isCounted },
+      count,
+    );
   }
 
   /** Returns the sequence and the stream of an event's id, which may be from the bus that has moved here. */

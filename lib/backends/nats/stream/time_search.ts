@@ -14,6 +14,19 @@ import type { ConsumerStart, Stream } from "./stream.ts";
  */
 const LOOKBACK_EVENTS = 1000;
 
+/** Maximum number of events after a consumer's start for which NATS counts those of a wildcard quickly. */
+const MAX_COUNTED_EVENTS = 20_000;
+
+/** A search for the first event from a time on. */
+export interface TimeSearch {
+  readonly since: string;
+  /** The last sequence to search. */
+  readonly last: number;
+  /** The search may skip the events of other topics. `@default {[">"]}` */
+  readonly filters?: readonly string[];
+  readonly signal: AbortSignal;
+}
+
 /**
  * Returns the sequence before the first event that is dated at a time or later; `last` if there is none. If the clock
  * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode LOOKBACK_EVENTS} events
@@ -24,20 +37,24 @@ const LOOKBACK_EVENTS = 1000;
 export async function findSequenceBeforeTime(
   stream: Stream,
   moved: MovedLog | undefined,
-  since: string,
-  last: number,
-  signal: AbortSignal,
+  { since, last, filters = [">"], signal }: TimeSearch,
 ): Promise<number> {
-  const searchAfter = (after: number) => findSequenceBefore(replayHeaders(stream, { after }, signal), last, since);
+  const hasWildcard = stream.toFilterSubjects(filters).some((subject) => /[*>]/.test(subject));
+  const searchAfter = (after: number) => {
+    const searched = hasWildcard && last - after > MAX_COUNTED_EVENTS ? undefined : filters;
+    return findSequenceBefore(replayHeaders(stream, { after }, signal, searched), last, since);
+  };
   const movedStart = await moved?.findStart(since, signal) ?? 0;
   if (movedStart < (moved?.end.last ?? 0)) return await searchAfter(movedStart);
   using replay = replayHeaders(stream, { since }, signal);
   const start = Math.max(movedStart, await replay.findStartSequence());
+  replay.close();
   for (let lookback = LOOKBACK_EVENTS;; lookback *= 8) {
     const after = Math.max(0, start - lookback);
-    const found = await searchAfter(after);
-    // If even the first event searched matches, earlier ones may match, too: the clock of the server is behind.
-    if (found > after || after === 0) return found;
+    // If even the event at that start is dated late enough, earlier ones may be, too: the server's clock is behind.
+    const isLate = after > 0 &&
+      await findSequenceBefore(replayHeaders(stream, { after }, signal), after + 1, since) === after;
+    if (!isLate) return await searchAfter(after);
   }
 }
 
@@ -50,14 +67,11 @@ export async function findSequenceBefore(replay: StreamReplay, last: number, sin
   return last;
 }
 
-/**
- * Replays only the headers of events. A search by time reads all subjects, since NATS takes long to count the events of
- * some.
- */
+/** Replays only the headers of events. */
 export function replayHeaders(
   stream: Stream,
   from: ConsumerStart,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   filters: readonly string[] = [">"],
 ): StreamReplay {
   return new StreamReplay(stream, stream.toFilterSubjects(filters), from, { headersOnly: true, signal });

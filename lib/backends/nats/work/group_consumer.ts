@@ -543,7 +543,7 @@ async function locateStart(stream: Stream, group: string, options: JoinOptions):
   }
   const { since } = from;
   const { last } = await stream.fetchState();
-  const after = await findSequenceBeforeTime(stream, stream.moveMark && moved, since, last, signal);
+  const after = await findSequenceBeforeTime(stream, stream.moveMark && moved, { since, last, signal });
   // A search that was cut short has not found the start.
   signal.throwIfAborted();
   return { after, dated: { since, last } };

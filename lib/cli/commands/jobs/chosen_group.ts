@@ -9,6 +9,7 @@ import { RECENT_STATES } from "../../../core/work/format.ts";
 import { quoteFilters } from "../../../core/work/group_filters.ts";
 import {
   type JobDetails,
+  type JobRange,
   type JobState,
   type JobStatus,
   listGroupNames,
@@ -107,14 +108,20 @@ export class ChosenGroup {
    */
   async findNewestJobId(): Promise<string> {
     // A waiting job may begin between two lists, so the second one has all states.
-    const job = (await this.groups.jobs(this.name, RECENT_STATES)).at(-1) ??
-      (await this.groups.jobs(this.name, ["waiting", ...RECENT_STATES])).at(0);
+    const job = await this.#findFirstJob(RECENT_STATES, "newest") ??
+      await this.#findFirstJob(["waiting", ...RECENT_STATES], "oldest");
     if (job === undefined) {
       throw new CommandError(
         `cannot find a job in ${this.name}: it has had none, or has kept none; ${MISSING_JOB_REASON}`,
       );
     }
     return job.id;
+  }
+
+  async #findFirstJob(states: readonly JobState[], order: JobRange["order"]): Promise<JobStatus | undefined> {
+    const { groups, name } = this;
+    const jobs = await (groups.firstJobs?.(name, { states, order, limit: 1 }) ?? groups.jobs(name, states));
+    return jobs.at(order === "oldest" ? 0 : -1);
   }
 
   /** Looks a job up. Reports on standard error if the group does not have it. */

@@ -6,11 +6,12 @@
  *
  * @module
  */
+import type { RawEvent } from "../../../core/event/event.ts";
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
-import { isAnswer, type JobLease, type LeaseAction, type RawJob } from "../../../core/work/job.ts";
-import type { WorkRequest } from "../../../core/work/work.ts";
+import { isAnswer, type JobLease, type LeaseAction } from "../../../core/work/job.ts";
+import type { LeasedJob, LeaseTerms, WorkRequest } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -20,7 +21,7 @@ import { realTime } from "../../../platform/time/clock.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../protocols/hub/lease_token.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import { encodeHeader } from "../../http/event_message.ts";
-import { JobSession } from "../../shared/job_session.ts";
+import { JobSession, toProxyRequest } from "../../shared/job_session.ts";
 import type { Input } from "../api/operation.ts";
 import type { TAKE_JOB } from "../api/work.ts";
 import { getCloudEventSource } from "./cloud_event.ts";
@@ -30,9 +31,20 @@ import { negotiateFormat, type RequestContext } from "./stream.ts";
 /** Default maximum number of leases that the hub watches for revoked tokens. */
 const MAX_WATCHED_LEASES = 65_536;
 
+/** The name of a worker that has named none. */
+const CLIENT_NAME = "HTTP client";
+
 /** A request for a path of a group, from a client that may work in that group. */
 export interface GroupRequest extends RequestContext {
   readonly group: string;
+}
+
+/** A request for a job. */
+interface JobPoll {
+  readonly context: GroupRequest;
+  readonly workRequest: WorkRequest;
+  readonly terms: LeaseTerms;
+  readonly waitMs: number;
 }
 
 /** Watches the permissions of a lease's client until the lease expires. */
@@ -64,7 +76,7 @@ export class HttpJobs {
    * @throws {BusError} If the client may not join the group, or the group refuses the worker.
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
-    const { request, group, bus, visitor, responses } = context;
+    const { request, group, bus, visitor } = context;
     const { filter, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
     const { backoff: backoffMs, grace: graceMs, "group-limit": limit, "limit-per-id": limitPerId, ...options } = fields;
     const filters = filter?.map(unescapeProgramFilter);
@@ -73,34 +85,37 @@ export class HttpJobs {
     if (this.#leaseWatches.size >= this.#maxLeases) {
       throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");
     }
+    const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
+    const mayTake = ({ topic, payload }: RawEvent) => visitor.mayRead(topic, payload);
+    const terms = { secret: crypto.randomUUID(), leaseMs, mayTake };
+    const poll = { context, workRequest, terms, waitMs: wait * 1000 };
     // It takes a millisecond to open a group.
     if (isTurnOver()) await waitForTurn();
+    const job = await takeReadyJob(poll) ?? await this.#waitForJob(poll);
+    if (job === undefined) return new Response(null, { status: 204 });
+    const { event } = job;
+    const lease = { id: event.id, topic: event.topic, secret: terms.secret };
+    if (visitor.access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
+    // To format a large job takes long.
+    if (isTurnOver()) await waitForTurn();
+    const token = formatLeaseToken(lease);
+    return format === "json" || format === "ndjson"
+      ? formatJobLine(job, token, encoding, format)
+      : addJobHeaders(createEventResponse(event, source), job, token);
+  }
 
-    const session = new JobSession(bus, workRequest, { name: "HTTP client", visitor });
+  /** Joins the group until a job comes, and leases that. */
+  async #waitForJob(poll: JobPoll): Promise<LeasedJob | undefined> {
+    const { context: { bus, visitor, group }, workRequest, terms: { secret, leaseMs } } = poll;
+    const session = new JobSession(bus, workRequest, { name: CLIENT_NAME, visitor });
     this.#waitingSessions.add(session);
     try {
       await session.ready;
-      const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
-      // The permissions may have changed while the group was opened.
-      await visitor.refresh();
-      visitor.checkJoin(workRequest);
-      const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
-      const reader = { request, visitor, kind: "poll", filters: filters ?? [], group, isPermitted } as const;
-      const secret = crypto.randomUUID();
-      const job = await responses.waitForEvent(reader, wait * 1000, async (signal) => {
+      return await runPoll(poll, async (signal) => {
         const taken = await session.take(signal);
         const outcome = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
-        return outcome === "ok" ? taken?.job : undefined;
+        return taken && outcome === "ok" ? { event: taken.job, attempt: taken.job.attempt } : undefined;
       });
-      if (job === undefined) return new Response(null, { status: 204 });
-      const lease = { id: job.id, topic: job.topic, secret };
-      if (visitor.access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
-      // To format a large job takes long.
-      if (isTurnOver()) await waitForTurn();
-      const token = formatLeaseToken(lease);
-      return format === "json" || format === "ndjson"
-        ? formatJobLine(job, token, encoding, format)
-        : addJobHeaders(createEventResponse(job, source), job, token);
     } finally {
       await session.close().catch((error) => this.#logFailure(group, error));
       this.#waitingSessions.delete(session);
@@ -166,6 +181,29 @@ export class HttpJobs {
   }
 }
 
+/** Leases a job without a session, if the bus can, and one is ready. */
+async function takeReadyJob(poll: JobPoll): Promise<LeasedJob | undefined> {
+  const { context: { bus: { groups }, visitor }, workRequest, terms } = poll;
+  const request = toProxyRequest(workRequest, { name: CLIENT_NAME, visitor });
+  return await runPoll(poll, async (signal) => signal.aborted ? undefined : await groups?.takeLeased?.(request, terms));
+}
+
+/** Takes a job as an open response, which counts against the client's limits, and ends if it loses its permission. */
+async function runPoll(
+  { context: { request, visitor, responses }, workRequest, waitMs }: JobPoll,
+  take: (signal: AbortSignal) => Promise<LeasedJob | undefined>,
+): Promise<LeasedJob | undefined> {
+  // The permissions may have changed while the group was opened.
+  await visitor.refresh();
+  visitor.checkJoin(workRequest);
+  const { group, filters = [] } = workRequest;
+  const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
+  const reader = { request, visitor, kind: "poll", filters, group, isPermitted } as const;
+  let job: LeasedJob | undefined;
+  await responses.waitForEvent(reader, waitMs, async (signal) => (job = await take(signal))?.event);
+  return job;
+}
+
 function jobNotFoundError(): HttpError {
   return new HttpError(
     404,
@@ -174,7 +212,7 @@ function jobNotFoundError(): HttpError {
 }
 
 /** Adds the lease token, attempt and topic of a job to a response. */
-function addJobHeaders(response: Response, { topic, attempt }: RawJob, token: string): Response {
+function addJobHeaders(response: Response, { event: { topic }, attempt }: LeasedJob, token: string): Response {
   response.headers.set("ollie-job", token);
   response.headers.set("ollie-attempt", String(attempt));
   response.headers.set("ollie-topic", encodeHeader(sanitizeTopic(topic)));
@@ -182,10 +220,10 @@ function addJobHeaders(response: Response, { topic, attempt }: RawJob, token: st
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */
-function formatJobLine(job: RawJob, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
+function formatJobLine(job: LeasedJob, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
   const fields = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
   return createUncachedResponse(
-    concatBytes([encodeEventJson(job, encoding).subarray(0, -1), fields]),
+    concatBytes([encodeEventJson(job.event, encoding).subarray(0, -1), fields]),
     format === "json" ? "application/json" : "application/x-ndjson",
   );
 }

@@ -7,7 +7,13 @@ import { readLossyText } from "../../../core/event/charset.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
-import { JOB_STATES, type JobDetails, type JobStatus, type RawWorkGroups } from "../../../core/work/work.ts";
+import {
+  JOB_STATES,
+  type JobDetails,
+  type JobRange,
+  type JobStatus,
+  type RawWorkGroups,
+} from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
@@ -44,6 +50,9 @@ import type { RequestContext } from "./stream.ts";
 
 /** Number of jobs that a search reads before the next search has its turn. */
 const JOBS_PER_TURN = 256;
+
+/** Maximum limit that a store applies itself, in one step. */
+const MAX_RANGE_JOBS = 1000;
 
 /** Answers the requests for the paths of work groups. */
 export class WorkRoutes {
@@ -118,11 +127,11 @@ export class WorkRoutes {
     const { group, visitor } = context;
     const { state: requested = [], limit = Infinity, order, search } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
-    let jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
-      [group, ...states].join(" "),
-      () => requireGroups(context).jobs(group, requested.length === 0 ? undefined : states),
-    );
-    if (order === "newest") jobs = jobs.toReversed();
+    const range = { states: requested.length === 0 ? undefined : states, order: order ?? "oldest" };
+    let jobs: readonly Output<typeof JOB>[] = await this.#readJobs(context, {
+      ...range,
+      limit: search === undefined ? limit : Infinity,
+    });
     if (search !== undefined) {
       jobs = await this.#searchJobs(context, jobs, search, limit);
       // The permissions may have changed during the search.
@@ -138,6 +147,21 @@ export class WorkRoutes {
       }
       return createUncachedResponse(`[${formattedJobs.join()}]\n`, "application/json");
     });
+  }
+
+  /** Returns the first jobs of a range, among them all that the client may read up to its limit. */
+  async #readJobs(context: GroupRequest, range: JobRange): Promise<readonly JobStatus[]> {
+    const { group, visitor } = context;
+    const { states, order, limit } = range;
+    const groups = requireGroups(context);
+    const name = [group, ...states ?? []].join(" ");
+    if (groups.firstJobs !== undefined && limit <= MAX_RANGE_JOBS) {
+      const list = groups.firstJobs.bind(groups, group, range);
+      const jobs = await this.#singleFlight.runShared(`${name}/${order}/${limit}`, list);
+      if (jobs.length < limit || jobs.every(({ topic }) => visitor.mayRead(topic))) return jobs;
+    }
+    const jobs = await this.#singleFlight.runShared(name, () => groups.jobs(group, states));
+    return order === "newest" ? jobs.toReversed() : jobs;
   }
 
   /**

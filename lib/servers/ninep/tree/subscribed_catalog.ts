@@ -54,6 +54,14 @@ export class SubscribedCatalog implements EventCatalog {
     return event?.id === id ? event : undefined;
   }
 
+  /** Reads an event that is probably still the last one of its topic. That needs no search by time. */
+  async readLatest(head: EventHead): Promise<RawEvent | undefined> {
+    for await (const event of this.replayEvents({ from: "latest", until: "now" }, head.topic)) {
+      if (event.id === head.id) return event;
+    }
+    return await this.read(head);
+  }
+
   /** Returns the first event since a time that fulfils a condition. */
   async #findFirstEvent(
     since: string,
