@@ -40,6 +40,9 @@ export const IROH_IMPORTER = "lib-backends-iroh-package.js";
 /** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
 const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 
+/** The packages of deno.json that other packages import, too. `require` would add a second copy of each, in CommonJS. */
+const DUAL_PACKAGES = /^@nats-io\/(nats-core|nkeys)\b/;
+
 /**
  * Writes the bundle.
  *
@@ -164,9 +167,12 @@ const packagesPlugin: Plugin = {
       await import(path);
       return toCacheEntry(fileURLToPath(import.meta.resolve(path)));
     });
-    onResolve({ filter: /./, namespace: "npm" }, ({ path, importer }) => {
+    onResolve({ filter: /./, namespace: "npm" }, ({ path, importer, kind }) => {
       if (isBuiltin(path)) return { namespace: "builtin", path };
       if (OPTIONAL_PACKAGES.includes(path)) return { external: true };
+      if (kind === "import-statement" && DUAL_PACKAGES.test(path)) {
+        return toCacheEntry(fileURLToPath(import.meta.resolve(path)));
+      }
       return toCacheEntry(createRequire(join(cache, importer)).resolve(path));
     });
     onLoad({ filter: /./, namespace: "npm" }, ({ path }) => ({

@@ -125,7 +125,7 @@ export class TcpTransport implements Transport {
   async #shakeHands({ hostname, port, listen }: Server, options: ConnectionOptions): Promise<Handshake> {
     const attempt = (tlsName: string) =>
       shakeHands({ hostname, port, tlsName, caCerts: this.#caCerts }, options, this.#discarded.signal);
-    const seeds = isIpAddress(hostname) && !this.#seeds.includes(listen) ? this.#seeds : [];
+    const seeds = !this.#seeds.includes(listen) && isIpAddress(hostname) ? this.#seeds : [];
     for (const host of new Set(seeds.map((seed) => seed.replace(/:\d+$/, "")))) {
       if (isIpAddress(stripBrackets(host))) continue;
       try {

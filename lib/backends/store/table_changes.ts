@@ -76,6 +76,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
    * @param change receives the last number, and returns the new last one
    */
   allocateSeqs(change: (last: number) => number): void {
+    this.summaries.beginChange();
     const before = this.readEnd().upTo;
     const last = change(before);
     if (last === before) return;
@@ -123,6 +124,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
 
   /** Adds the next rows of another table, with their numbers. {@linkcode adoptHistory} completes the copy. */
   insertCopies(rows: readonly CopiedRow[]): void {
+    this.summaries.beginChange();
     const before = this.readEnd().upTo;
     this.insert(rows.map((row) => ({ ...row, topic: row.topic ?? "" })));
     for (const { seq, topic, removed } of rows.filter(({ removed }) => removed > 0)) {

@@ -39,6 +39,9 @@ const SHORT_LOOKUP_STEPS = 8;
 /** Number of steps in which a scan fills the page of a busy type, at most. */
 const BUSY_PAGE_STEPS = 8;
 
+/** Number of rows that a scan passes sooner than a lookup of many names could. A busy worker reads such ranges. */
+const SHORT_RANGE_ROWS = 4 * STEP_SIZE;
+
 const FIND_HIGHEST_KEY = "SELECT max(seq) AS number FROM log WHERE key = (SELECT max(key) FROM log)";
 
 /** The statements that read a page, by order. */
@@ -100,6 +103,8 @@ export function* searchPage<Name extends Order>(
   // The next rows soon fill the page of a busy type, and a quiet type is faster to find by its topics.
   const found = hasFewNames(table.database, filters)
     ? yield* findTopicIds(table.database, filters, query.matches)
+    : order === "afterSeq" && query.upTo - Number(start) <= SHORT_RANGE_ROWS
+    ? yield* scanPage(table, order, start, query)
     : yield* race(scanPage(table, order, start, query), lookUpTopics(table, query));
   return Array.isArray(found) ? found : yield* readByTopics(table, order, start, query, found);
 }

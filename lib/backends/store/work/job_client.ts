@@ -165,13 +165,18 @@ export class JobClient {
     await this.change((store) => store.expireLeases(areServed));
   }
 
+  /** Whether the end of a job has yet to be published. */
+  get hasAnnouncements(): boolean {
+    return this.sql.get("SELECT 1 FROM outbox") !== undefined;
+  }
+
   /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */
   announce(): Promise<void> {
     return this.#announcing.runShared("", () => this.#flushOutbox());
   }
 
   async #flushOutbox(): Promise<void> {
-    while (this.sql.get("SELECT 1 FROM outbox") !== undefined) {
+    while (this.hasAnnouncements) {
       // The end of a job must be synced before an event announces it.
       const events = await this.change((store) => store.takeAnnouncements());
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { key: id });

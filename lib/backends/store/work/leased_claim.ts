@@ -21,16 +21,15 @@ export async function claimLeased(
   { group: name, filters, options }: WorkRequest,
   terms: LeaseTerms,
 ): Promise<LeasedJob | undefined> {
-  const findPlainGroup = () => [findGroup(client.sql, name)].find((group) => isPlainJoin(group, filters));
-  if (findPlainGroup() === undefined) return undefined;
+  const group = findGroup(client.sql, name);
+  if (group === undefined || !isPlainJoin(group, filters)) return undefined;
   await host.update();
-  const group = findPlainGroup();
   // A claim would take the write lock from the publishers, even if it found nothing.
-  if (group === undefined || (client.isDrained(name) && host.readNextPage(group) === undefined)) return undefined;
+  if (client.isDrained(name) && host.readNextPage(group) === undefined) return undefined;
   client.serveLeases("worker");
   const request = { filters, position: group.position, process: null, ...splitOptions(options) };
   const { jobs: [row] = [], missedId } = await client.change(
-    (store) => findPlainGroup() && store.claimLeased(name, request, terms),
+    (store) => isPlainJoin(store.findGroup(name), filters) ? store.claimLeased(name, request, terms) : undefined,
     options.sync,
   ) ?? {};
   warnOfMissedEvents(host, name, missedId);

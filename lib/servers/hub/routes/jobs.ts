@@ -86,7 +86,8 @@ export class HttpJobs {
       throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");
     }
     const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
-    const mayTake = ({ topic, payload }: RawEvent) => visitor.mayRead(topic, payload);
+    const mayTake = ({ topic, payload }: RawEvent) =>
+      visitor.mayRead(topic, payload) && visitor.findJoinRefusal(workRequest) === undefined;
     const terms = { secret: crypto.randomUUID(), leaseMs, mayTake };
     const poll = { context, workRequest, terms, waitMs: wait * 1000 };
     // It takes a millisecond to open a group.
@@ -106,16 +107,18 @@ export class HttpJobs {
 
   /** Joins the group until a job comes, and leases that. */
   async #waitForJob(poll: JobPoll): Promise<LeasedJob | undefined> {
-    const { context: { bus, visitor, group }, workRequest, terms: { secret, leaseMs } } = poll;
+    const { context: { bus, visitor, responses, group }, workRequest, terms: { secret, leaseMs } } = poll;
     const session = new JobSession(bus, workRequest, { name: CLIENT_NAME, visitor });
     this.#waitingSessions.add(session);
     try {
       await session.ready;
-      return await runPoll(poll, async (signal) => {
+      // The permissions may have changed while the group was opened.
+      const job = await responses.waitForEvent(await admitPoll(poll), poll.waitMs, async (signal) => {
         const taken = await session.take(signal);
         const outcome = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
-        return taken && outcome === "ok" ? { event: taken.job, attempt: taken.job.attempt } : undefined;
+        return outcome === "ok" ? taken?.job : undefined;
       });
+      return job && { event: job, attempt: job.attempt };
     } finally {
       await session.close().catch((error) => this.#logFailure(group, error));
       this.#waitingSessions.delete(session);
@@ -183,25 +186,26 @@ export class HttpJobs {
 
 /** Leases a job without a session, if the bus can, and one is ready. */
 async function takeReadyJob(poll: JobPoll): Promise<LeasedJob | undefined> {
-  const { context: { bus: { groups }, visitor }, workRequest, terms } = poll;
-  const request = toProxyRequest(workRequest, { name: CLIENT_NAME, visitor });
-  return await runPoll(poll, async (signal) => signal.aborted ? undefined : await groups?.takeLeased?.(request, terms));
+  const { context: { bus: { groups }, visitor, responses }, workRequest, terms } = poll;
+  if (groups?.takeLeased === undefined) return undefined;
+  // It does not wait, so nothing needs to end it. But it counts against the client's limits.
+  const response = responses.add(await admitPoll(poll), () => ({ end() {} }));
+  try {
+    const job = await groups.takeLeased(toProxyRequest(workRequest, { name: CLIENT_NAME, visitor }), terms);
+    if (job !== undefined) visitor.record.recordSentEvent(job.event);
+    return job;
+  } finally {
+    responses.delete(response);
+  }
 }
 
-/** Takes a job as an open response, which counts against the client's limits, and ends if it loses its permission. */
-async function runPoll(
-  { context: { request, visitor, responses }, workRequest, waitMs }: JobPoll,
-  take: (signal: AbortSignal) => Promise<LeasedJob | undefined>,
-): Promise<LeasedJob | undefined> {
-  // The permissions may have changed while the group was opened.
+/** Checks the client's current permissions, and describes it as the reader of a response. */
+async function admitPoll({ context: { request, visitor }, workRequest }: JobPoll) {
   await visitor.refresh();
   visitor.checkJoin(workRequest);
   const { group, filters = [] } = workRequest;
   const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
-  const reader = { request, visitor, kind: "poll", filters, group, isPermitted } as const;
-  let job: LeasedJob | undefined;
-  await responses.waitForEvent(reader, waitMs, async (signal) => (job = await take(signal))?.event);
-  return job;
+  return { request, visitor, kind: "poll", filters, group, isPermitted } as const;
 }
 
 function jobNotFoundError(): HttpError {
