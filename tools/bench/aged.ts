@@ -30,23 +30,16 @@ export async function benchAged(scratch: string): Promise<Row[]> {
   await buildBus(oldBus, OLD_EVENTS);
   await buildBus(newBus, NEW_EVENTS);
   await using browser = await startBrowser();
-  const get = (path: string) => onHub(({ url }) => request(url + path));
   const operations: Record<string, Operation> = {
     "open the dashboard": onHub(({ url }) => openDashboard(browser, url)),
     "`ollie stat`": asCommand("stat"),
-    "read one file of 9P's `topics/`": onHub(({ ninep }) =>
-      execute([...OLLIE, "9p", "-a", ninep, "read", "topics/metrics.host1"])
-    ),
     "`ollie topics -e` for one session": asCommand("topics", "-e", "session.abc.>"),
-    "history of a quiet type": get("/history/import.done:*?limit=10"),
-    "last 10 of that type": get("/sub/import.done:*?replay=10&until=now"),
     "first job of a new group for that type": onHub(({ url }) =>
       request(`${url}/work/g${createId()}?filter=import.done:*&format=json`, "POST")
     ),
     "resume `*.*.status`, 100 events behind": onHub(({ url, recentId }) =>
       request(`${url}/sub/*.*.status?after=${encodeURIComponent(recentId)}&until=now`)
     ),
-    "`since=300d` for one topic": get("/sub/order.placed:abc?since=300d&until=now"),
     "`ollie prune --keep-latest`, nothing to remove": asCommand("prune", "--older-than", "999d", "--keep-latest"),
   };
   const rows: Row[] = [];
@@ -96,14 +89,13 @@ function asCommand(...args: readonly string[]): Operation {
 }
 
 /** Measures a hub while it serves a client. Each round starts a new hub, so that no cache has the answer. */
-function onHub(run: (hub: { url: string; ninep: string; recentId: string }) => Promise<unknown>): Operation {
+function onHub(run: (hub: { url: string; recentId: string }) => Promise<unknown>): Operation {
   return async (path) => {
-    const ninep = `unix:${path}.9p`;
-    await using hub = await startOllie("hub", "--no-sync", "--listen", "127.0.0.1:0", "--9p", ninep, `sqlite:${path}`);
+    await using hub = await startOllie("hub", "--no-sync", "--listen", "127.0.0.1:0", `sqlite:${path}`);
     const url = `http://127.0.0.1:${hub.port}`;
     const recentId: string = JSON.parse(await request(`${url}/history/>?limit=100`)).events[0].id;
     const before = readPreciseCpuMs(hub.pid);
-    await run({ url, ninep, recentId });
+    await run({ url, recentId });
     return readPreciseCpuMs(hub.pid) - before;
   };
 }

@@ -144,8 +144,8 @@ export class Schedules implements DelayedEvents {
 
   async scan({ author, topic }: DelayedQuery, onPage: OnPage<DelayedEvent>): Promise<void> {
     const byAuthor = author === undefined ? "true" : `${SCHEDULE_AUTHOR} = ?`;
-    // An author may have all schedules. The plus keeps SQLite from searching by that index.
-    const condition = topic === undefined ? byAuthor : `+(${byAuthor}) AND topic = ?`;
+    // The plus makes SQLite search by the author, who must not be able to make it read the schedules of others.
+    const condition = topic === undefined ? byAuthor : `${byAuthor} AND ${author === undefined ? "" : "+"}topic = ?`;
     const values = [author, topic].filter((value) => value !== undefined);
     // In the order of `due`, the pages would miss a schedule that is moved to an earlier time meanwhile.
     const select = `${SELECT_LISTED} WHERE ${condition} AND version > ? ORDER BY version LIMIT ${LISTING_PAGE_SIZE}`;

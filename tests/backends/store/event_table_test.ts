@@ -156,7 +156,7 @@ Deno.test("no lookup of stored events returns a removed one", () => {
   const [{ id }] = table.read();
   table.remove(1);
   assert.deepEqual([table.has(id), table.find(id), table.readExpired(MAX_SEQ, 1)], [false, undefined, []]);
-  assert.deepEqual(table.listIds(0, MAX_SEQ, () => true), { live: [], expired: [] });
+  assert.deepEqual(table.listIds(0, MAX_SEQ, () => true), { live: [], expired: [], nextExpiry: Infinity });
 });
 
 Deno.test("the tombstone of an event that never had a row is a new removal, and hides no event", () => {

@@ -50,6 +50,18 @@ Deno.test("the requests of a restricted user read only that user's schedules", a
   }
 });
 
+Deno.test("an ntfy message with a sequence id reads only the schedules of its topic", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
+  await using ntfy = await serveNtfy(bus, { port: 0 });
+  await bus.publish("other", "", { due: FAR });
+  const plans = await explainListings(async () => {
+    for (const body of ["1", "2"]) await (await fetch(`${ntfy.url}/todo/dog?in=1h`, { method: "POST", body })).text();
+  });
+  assert.deepEqual(new Set(plans), new Set(["SEARCH schedules USING INDEX schedules_by_topic"]));
+  assert.deepEqual((await bus.later!.list()).map(({ topic }) => topic), ["todo", "other"]);
+});
+
 for (const store of STORES) {
   Deno.test(`a ledger in a ${store} without the index of authors gets it, and keeps its schedules`, async () => {
     using directory = temporaryDirectory();

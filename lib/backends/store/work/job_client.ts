@@ -129,13 +129,13 @@ export class JobClient {
    * process, and the next one continues there. Each poller begins after its own key, so together they soon probe all
    */
   async cleanUp(poller?: string): Promise<void> {
+    await this.#expireLeases();
     const select = "SELECT DISTINCT process FROM workers WHERE process != ? ORDER BY process <= ?, process";
     for (const [process] of this.sql.allArrays<[string]>(select, poller ?? "", this.#lastProbed ?? poller ?? "")) {
       if (poller !== undefined) this.#lastProbed = process;
       if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
       else if (poller !== undefined) break;
     }
-    await this.expireLeases();
     const findExpiring = `SELECT name FROM groups WHERE EXISTS (SELECT 1 FROM ${EXPIRED_JOBS} AND name = groups.name)`;
     for (const { name } of this.sql.all<{ name: string }>(findExpiring, Date.now())) {
       while (await this.change((store) => store.expireJobs(name)) > 0);
@@ -153,13 +153,17 @@ export class JobClient {
     [this.#hasLeased, this.#hubCheckedAt] = [false, undefined];
   }
 
-  /** Removes some workers whose leases have expired. A hub that has been down or frozen first restarts all leases. */
-  async expireLeases(): Promise<void> {
-    if (this.#hubCheckedAt !== undefined) {
-      const wasDown = realTime.now() - this.#hubCheckedAt > MIN_DOWNTIME_MS;
-      this.#hubCheckedAt = realTime.now();
-      if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => store.prolongLeases(), false);
-    }
+  /** Restarts all leases if this process runs a hub that has been down or frozen. */
+  async prolongLeasesAfterDowntime(): Promise<void> {
+    if (this.#hubCheckedAt === undefined) return;
+    const wasDown = realTime.now() - this.#hubCheckedAt > MIN_DOWNTIME_MS;
+    this.#hubCheckedAt = realTime.now();
+    if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => store.prolongLeases(), false);
+  }
+
+  /** Removes some workers whose leases have expired. */
+  async #expireLeases(): Promise<void> {
+    await this.prolongLeasesAfterDowntime();
     const areServed = this.#hasLeased || this.#hubCheckedAt !== undefined;
     if (this.sql.get(`SELECT 1 FROM ${EXPIRED_LEASES}`, Date.now(), Number(areServed)) === undefined) return;
     await this.change((store) => store.expireLeases(areServed));

@@ -102,7 +102,7 @@ export class HttpJobs {
     const token = formatLeaseToken(lease);
     return format === "json" || format === "ndjson"
       ? formatJobLine(job, token, encoding, format)
-      : addJobHeaders(createEventResponse(event, source), job, token);
+      : createEventResponse(event, source, createJobHeaders(job, token));
   }
 
   /** Joins the group until a job comes, and leases that. */
@@ -215,12 +215,9 @@ function jobNotFoundError(): HttpError {
   );
 }
 
-/** Adds the lease token, attempt and topic of a job to a response. */
-function addJobHeaders(response: Response, { event: { topic }, attempt }: LeasedJob, token: string): Response {
-  response.headers.set("ollie-job", token);
-  response.headers.set("ollie-attempt", String(attempt));
-  response.headers.set("ollie-topic", encodeHeader(sanitizeTopic(topic)));
-  return response;
+/** Returns the headers with the lease token, the attempt and the topic of a job. */
+function createJobHeaders({ event: { topic }, attempt }: LeasedJob, token: string): Record<string, string> {
+  return { "ollie-job": token, "ollie-attempt": String(attempt), "ollie-topic": encodeHeader(sanitizeTopic(topic)) };
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */

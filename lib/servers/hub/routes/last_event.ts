@@ -87,8 +87,8 @@ async function findLastEvent(bus: RawBus, topic: string): Promise<RawEvent | und
  *
  * @param source if given, the response is a CloudEvent with this source
  */
-export function createEventResponse(event: RawEvent, source?: string): Response {
-  const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
+export function createEventResponse(event: RawEvent, source?: string, added?: Record<string, string>): Response {
+  const headers = { ...added, ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
   if (source !== undefined) {
     return createSizedResponse(encodeCloudEvent(event, source), {
       headers: { ...headers, "content-type": declareUtf8(CLOUD_EVENT_TYPE) },

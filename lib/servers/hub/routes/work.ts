@@ -209,6 +209,7 @@ export class WorkRoutes {
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
   async #readText({ request, visitor, group }: GroupRequest): Promise<string> {
+    if (!request.headers.has("content-length") && request.body === null) return "";
     const text = readLossyText(await readBody(request, visitor, this.#limits), toEventHeaders(request.headers));
     await visitor.refresh();
     visitor.checkWork(group);

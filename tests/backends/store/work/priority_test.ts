@@ -1,10 +1,15 @@
 /** Priorities: each way to set one, and backlogs of many pages. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { EventTable } from "../../../../lib/backends/store/event_table.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
+import { PRIORITY_HEADER } from "../../../../lib/core/event/headers.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../../../lib/backends/mod.ts";
+import { MemoryBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
 import { ollie } from "../../../support/ollie.ts";
+import { randomNumbers } from "../../../support/random.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("each interface sets a priority, which the header priority does not", async () => {
   await using served = await ServedDirectory.start();
@@ -104,4 +109,28 @@ Deno.test("a busy lane keeps its urgency when a search finds a less urgent event
   await bus.groups.retry("g");
   await first.ack();
   assert.equal((await takeJob(jobs)).text(), "5");
+});
+
+Deno.test("a backlog with 201 priorities runs in their order, and the searches read few events twice", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { sync: false });
+  const random = randomNumbers(1);
+  const priorities = Array.from({ length: 1500 }, () => random(201) - 100);
+  await Promise.all(priorities.flatMap((priority, at) => {
+    return [at % 3 === 0 ? "other" : [], "a"].flat().map((topic) =>
+      bus.publish(topic, `${priority}`, { headers: { [PRIORITY_HEADER]: `${priority}` } })
+    );
+  }));
+  const { mock: reads } = mock.method(EventTable.prototype, "readByPriority");
+  using _spy = { [Symbol.dispose]: () => reads.restore() };
+  await using jobs = bus.work("g", "a");
+  const taken: number[] = [];
+  while (taken.length < priorities.length) {
+    const batch = await Promise.all(Array.from({ length: 50 }, () => takeJob(jobs)));
+    taken.push(...batch.map((job) => Number(job.text())));
+    await Promise.all(batch.map((job) => job.ack()));
+  }
+  assert.deepEqual(taken, priorities.toSorted((a, b) => b - a));
+  const rowCount = reads.calls.flatMap(({ result }) => result?.rows ?? []).length;
+  assert.ok(rowCount < 1.2 * priorities.length, `${rowCount} events were read`);
 });

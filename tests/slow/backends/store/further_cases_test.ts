@@ -8,5 +8,6 @@ await import("../../../backends/store/copies_test.ts");
 await import("../../../backends/store/first_read_test.ts");
 await import("../../../backends/store/latest_pages_test.ts");
 await import("../../../backends/store/many_topics_test.ts");
+await import("../../../backends/store/work/backlog_ranges_test.ts");
 await import("../../../backends/store/work/claim_model_test.ts");
 await import("../../../backends/store/work/large_groups_test.ts");

@@ -1,0 +1,47 @@
+/** A job that is taken under a lease, without a worker that joins its group. */
+import assert from "node:assert/strict";
+import { SqliteBus } from "../../../../lib/backends/mod.ts";
+import { awaitReady } from "../../../../lib/conformance/support/reading.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { beforeEachCommit } from "./commits.ts";
+
+const TERMS = { secret: "secret", leaseMs: 60_000, mayTake: () => true };
+
+Deno.test("a job over HTTP takes one commit, and its answer another", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`);
+  await (await awaitReady(bus.work("g", "a"))).return();
+  await using hub = await serveHub(bus, { port: 0 });
+  for (const payload of ["1", "2", "3"]) await bus.publish("a", payload);
+  let commits = 0;
+  using _count = beforeEachCommit(() => commits++);
+  for (const payload of ["1", "2", "3"]) {
+    const job = await fetch(`${hub.url}/work/g?filter=a`, { method: "POST" });
+    assert.deepEqual([await job.text(), job.headers.get("ollie-attempt")], [payload, "1"]);
+    const done = await fetch(`${hub.url}/work/g/${job.headers.get("ollie-job")}`, { method: "DELETE" });
+    assert.equal(done.status, 204);
+  }
+  const [{ done, workers }] = await bus.groups.list();
+  assert.deepEqual({ done, workers, commits }, { done: 3, workers: 0, commits: 6 });
+});
+
+Deno.test("a lease takes no job that is out of its reach, and leaves no worker behind", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`);
+  const take = async (group: string, filters: string[], terms = TERMS) =>
+    (await bus.groups.takeLeased!({ group, filters, options: {} }, terms))?.event.topic;
+  await (await awaitReady(bus.work("g", ["a", "b"]))).return();
+  await (await awaitReady(bus.work("limited", "a", { limit: 1 }))).return();
+  for (const topic of ["a", "c"]) await bus.publish(topic, "");
+  assert.equal(await take("new", ["a"]), undefined);
+  assert.equal(await take("limited", ["a"]), undefined);
+  assert.equal(await take("g", ["a", "c"]), undefined);
+  assert.equal(await take("g", ["b"]), undefined);
+  assert.equal(await take("g", ["a"], { ...TERMS, mayTake: () => false }), undefined);
+  const states = (await bus.groups.list()).map((
+    { name, filters, workers, jobs },
+  ) => [name, filters, workers, jobs.waiting]);
+  assert.deepEqual(states, [["g", ["a", "b"], 0, 1], ["limited", ["a"], 0, 1]]);
+  assert.equal(await take("g", ["a"]), "a");
+});
