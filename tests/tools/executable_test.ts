@@ -109,3 +109,8 @@ Deno.test("a stack trace of the bundle names the function, the file and the line
   const [, path, line] = /at dropPermissionsExcept \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
   assert.match(Deno.readTextFileSync(new URL(path, ROOT)).split("\n")[Number(line) - 1], /revokeSync/);
 });
+
+Deno.test("the bundle has one copy of the client of NATS", () => {
+  const code = readLoadedFiles("lib-backends-nats-mod.js").join();
+  assert.equal(new Set(code.match(/^\/\/ npm:@nats-io\/nats-core\/.*\/protocol\.js$/gm)).size, 1);
+});

@@ -81,6 +81,6 @@ testOnNats(
     await bus.later!.cancel(cancelled.id);
     assert.deepEqual((await bus.later!.list({ topic: "a" })).map(({ id }) => id), [kept.id]);
     // Without that, the server would block a stream with many subjects for seconds.
-    assert.equal((await server.administer(({ streams }) => streams.info("EVENTS"))).config.allow_msg_ttl, true);
+    await server.administer(async ({ streams }) => assert.ok((await streams.info("EVENTS")).config.allow_msg_ttl));
   },
 );
