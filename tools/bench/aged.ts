@@ -34,7 +34,7 @@ export async function benchAged(scratch: string): Promise<Row[]> {
     "open the dashboard": onHub(({ url }) => openDashboard(browser, url)),
     "`ollie stat`": asCommand("stat"),
     "`ollie topics -e` for one session": asCommand("topics", "-e", "session.abc.>"),
-    "first job of a new group for that type": onHub(({ url }) =>
+    "first job of a new group, quiet type": onHub(({ url }) =>
       request(`${url}/work/g${createId()}?filter=import.done:*&format=json`, "POST")
     ),
     "resume `*.*.status`, 100 events behind": onHub(({ url, recentId }) =>

@@ -40,7 +40,7 @@ export const IROH_IMPORTER = "lib-backends-iroh-package.js";
 /** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
 const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 
-/** The packages of deno.json that other packages import, too. `require` would add a second copy of each, in CommonJS. */
+/** The packages of deno.json that other packages import, too. `require` would add a second copy of each. */
 const DUAL_PACKAGES = /^@nats-io\/(nats-core|nkeys)\b/;
 
 /**

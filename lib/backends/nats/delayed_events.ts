@@ -58,7 +58,7 @@ import {
 import { type MsgRequest, RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
-import { type Schedule, ScheduleIndex } from "./schedule_index.ts";
+import { listSubjects, type Schedule, ScheduleIndex } from "./schedule_index.ts";
 import { updateConfig } from "./stream/config.ts";
 import { FETCHABLE_SHARE, type Query } from "./stream/remote.ts";
 import { SideStream } from "./stream/side_stream.ts";
@@ -342,16 +342,29 @@ export class NatsDelayedEvents implements DelayedEvents {
       if (stream === undefined) return [];
       const listing = (query.author ?? query.topic) === undefined
         ? this.#index.listAll(stream)
-        : this.#index.listMatching(stream, query);
+        : this.#index.listMatching(stream, query, this.#formatSubjectFilter("event", "*", query.topic));
       const schedules = (await listing).toSorted((a, b) => a.sequence - b.sequence);
       return (await Promise.all(schedules.map(toDelayedEvent))).sort(compareDueTimes);
+    });
+  }
+
+  findKey(key: string): Promise<readonly string[]> {
+    return this.#busStream.requestOnce("list the delayed events", async () => {
+      const stream = (await this.#sideStream.open(false))?.stream;
+      // The subjects come in one message, which must not close the link of a leaf node.
+      if (stream === undefined || stream.isRemote) return [];
+      return (await listSubjects(stream, this.#formatSubjectFilter("event", "*"))).flatMap((subject) => {
+        const id = this.#parseId(subject);
+        const topic = subjectToTopic(this.#formatPrefix("event", id), subject);
+        return id === hashScheduleKey(topic, key) ? id : [];
+      });
     });
   }
 
   /** Returns the schedule in a message; `undefined` if it is not that of an event of this bus. */
   #parseSchedule(message: StoredMsg): Schedule | undefined {
     const id = this.#parseId(message.subject);
-    const prefix = `${this.#sideStream.prefix}.schedule.event.${id}.${this.#busStream.prefix}`;
+    const prefix = this.#formatPrefix("event", id);
     if (!message.subject.startsWith(`${prefix}.`)) return undefined;
     const lines = parseStoredHeaders(message);
     const author = readHeaders(lines).headers?.[PUBLISHED_BY];
@@ -441,9 +454,15 @@ export class NatsDelayedEvents implements DelayedEvents {
     return stream.purge({ filter: this.#formatSubjectFilter(kind, id) });
   }
 
-  /** Returns the subject that matches schedules of this bus. Several buses may share a stream. */
-  #formatSubjectFilter(kind: ScheduleKind | "*", id: string): string {
-    return `${this.#sideStream.prefix}.schedule.${kind}.${id}.${this.#busStream.prefix}.>`;
+  /** Returns the subject that matches schedules of this bus, of all topics or of one. */
+  #formatSubjectFilter(kind: ScheduleKind | "*", id: string, topic?: string): string {
+    const prefix = this.#formatPrefix(kind, id);
+    return topic === undefined ? `${prefix}.>` : topicToSubject(prefix, topic);
+  }
+
+  /** Returns the part of a schedule's subject before its topic. Several buses may share a stream. */
+  #formatPrefix(kind: ScheduleKind | "*", id: string): string {
+    return `${this.#sideStream.prefix}.schedule.${kind}.${id}.${this.#busStream.prefix}`;
   }
 
   /** Closes the stream. */

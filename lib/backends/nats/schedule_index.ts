@@ -57,8 +57,21 @@ export class ScheduleIndex {
     });
   }
 
-  /** Lists the schedules of one author or topic, in any order. Of the others, it reads only those that are new. */
-  async listMatching(stream: Stream, query: DelayedQuery): Promise<readonly Schedule[]> {
+  /**
+   * Lists the schedules of one author or topic, in any order. Of the others, it reads only those that are new.
+   *
+   * @param subjectFilter matches the schedules of the query's topic
+   */
+  async listMatching(stream: Stream, query: DelayedQuery, subjectFilter: string): Promise<readonly Schedule[]> {
+    // A command that lists one topic must not fill the index for that.
+    if (query.topic !== undefined && this.#readUpTo === undefined && !stream.isRemote) {
+      const reads = (await listSubjects(stream, subjectFilter)).map((last_by_subj) =>
+        this.#read(stream, { last_by_subj })
+      );
+      return (await Promise.all(reads)).flatMap((entry) =>
+        entry && matchesDelayedQuery(entry[1], query) ? entry[1] : []
+      );
+    }
     await this.#updates.runShared("new", () => this.#update(stream, "new"));
     const checks: Promise<Schedule | undefined>[] = [];
     for (const [subject, known] of this.#schedules) {
@@ -106,10 +119,7 @@ export class ScheduleIndex {
 
   /** Makes the index agree with the subjects of the stream, which the server lists without reading the messages. */
   async #compareSubjects(stream: Stream): Promise<void> {
-    const { state } = await stream.request(() =>
-      stream.manager.streams.info(stream.name, { subjects_filter: this.#subjectFilter })
-    );
-    const subjects = new Set(Object.keys(state.subjects ?? {}));
+    const subjects = new Set(await listSubjects(stream, this.#subjectFilter));
     for (const subject of this.#schedules.keys()) if (!subjects.delete(subject)) this.#schedules.delete(subject);
     await this.#add(stream, [...subjects].map((subject) => ({ last_by_subj: subject })));
   }
@@ -144,6 +154,12 @@ export class ScheduleIndex {
     const schedule = this.#parse(message);
     return schedule && [message.subject, schedule];
   }
+}
+
+/** Lists the subjects of a stream that match a filter. The server reads no message for that. */
+export async function listSubjects(stream: Stream, filter: string): Promise<string[]> {
+  const { state } = await stream.request(() => stream.manager.streams.info(stream.name, { subjects_filter: filter }));
+  return Object.keys(state.subjects ?? {});
 }
 
 type MessageQuery = { seq: number } | { last_by_subj: string };

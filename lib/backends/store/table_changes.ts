@@ -140,6 +140,7 @@ export abstract class WritableTable<Database extends Sqlite = Sqlite> extends Ev
    * @param lastSeq the last number that was assigned
    */
   adoptHistory(source: EventTable, lastSeq: number): void {
+    this.summaries.beginChange();
     const before = this.readEnd().upTo;
     for (const epoch of source.database.allArrays<[number, string]>("SELECT first, id FROM epochs")) {
       this.database.run("INSERT INTO epochs VALUES (?, ?)", ...epoch);

@@ -101,7 +101,8 @@ export async function run(args: readonly string[]): Promise<number> {
     // An id, or a key with its topic, needs no listing. Only the key of another author does.
     const cancel = () => topic === undefined ? later.cancel(id) : later.cancelKey(topic, id);
     if (author === undefined && await cancel()) continue;
-    const foundIds = findIds(await list(), id);
+    const ownIds = (author ?? topic) === undefined ? await later.findKey?.(id) ?? [] : [];
+    const foundIds = ownIds.length > 0 ? ownIds : findIds(await list(), id);
     if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;
     const reason = foundIds.length > 1
       ? `several events have this key; add --topic or --author, or name one of ${foundIds.join(", ")}`
@@ -118,11 +119,15 @@ function completeOperands(operands: readonly string[], author: string | undefine
   return isSoleKey ? [parseBusOperand(undefined), ...operands] : prependDefaultBus(operands);
 }
 
-/** Finds the events with an id or a key. The id is a hash of the key, to which a hub with tokens adds the author. */
+/**
+ * Finds the events with an id or a key. The id is a hash of the key, to which a hub with tokens adds the author. A key
+ * without an author comes first, as with a topic.
+ */
 function findIds(events: readonly DelayedEvent[], key: string): string[] {
-  return events.filter(({ id, topic, author }) =>
-    [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeKey({ name: author }, key))].includes(id)
-  ).map(({ id }) => id);
+  const own = events.filter(({ id, topic }) => [key, hashScheduleKey(topic, key)].includes(id));
+  const isAuthors = ({ id, topic, author }: DelayedEvent) =>
+    id === hashScheduleKey(topic, scopeKey({ name: author }, key));
+  return (own.length > 0 ? own : events.filter(isAuthors)).map(({ id }) => id);
 }
 
 async function printEvents({ scan, list }: Pick<Listing<DelayedEvent>, "scan" | "list">, json: boolean): Promise<void> {

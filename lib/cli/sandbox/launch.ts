@@ -2,8 +2,8 @@
  * Starts the worker of a server, with the permissions for its bus and its addresses.
  *
  * A worker may also have to confine itself with Landlock, before it opens its bus or listens. It has the permission
- * `ffi` only until then. WORKAROUND(Deno 2.9.10): It could inherit the confinement from a thread in between, but a worker
- * that another worker starts waits up to a second for a debugger.
+ * `ffi` only until then. WORKAROUND(Deno 2.9.10): It could inherit the confinement from a thread in between, but a
+ * worker that another worker starts waits up to a second for a debugger.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import type { StartMessage } from "./worker.ts";
 import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
 
 /** The description of a worker. */
-export interface WorkerLaunch {
+interface WorkerLaunch {
   readonly module: URL;
   readonly access: readonly BusAccess[];
   readonly message: StartMessage<unknown>;
@@ -57,16 +57,22 @@ function prepareInThread(request: PreparationRequest): Promise<PreparationReport
   const thread = new Worker(locateModule(new URL("./preparing_thread.ts", import.meta.url)), { type: "module" });
   const { port1: port, port2: remote } = new MessageChannel();
   thread.postMessage(request, [remote]);
-  return new Promise<PreparationReport>((resolve) => port.onmessage = ({ data }) => resolve(data)).finally(() => {
+  return new Promise<PreparationReport>((resolve, reject) => {
+    port.onmessage = ({ data }) => resolve(data);
+    thread.onerror = (event) => {
+      event.preventDefault();
+      reject(new CommandError(`internal error: ${event.message}`));
+    };
+  }).finally(() => {
     port.close();
     thread.terminate();
   });
 }
 
 /**
- * Returns the rules for a private bus. WORKAROUND(Deno 2.9.6): An executable checks no permission when it loads a module,
- * and `registerHooks` can name any file as a module. Deno 2.9.8 adds that check. This function can go once the tests of
- * the sandbox pass without it on a newer executable.
+ * Returns the rules for a private bus. WORKAROUND(Deno 2.9.6): An executable checks no permission when it loads a
+ * module, and `registerHooks` can name any file as a module. Deno 2.9.8 adds that check. This function can go once the
+ * tests of the sandbox pass without it on a newer executable.
  */
 function chooseExecutableRules({ files = [] }: BusAccess): LandlockRules | undefined {
   const isNeeded = Deno.build.standalone && Deno.build.os === "linux" && hasPermission("ffi");

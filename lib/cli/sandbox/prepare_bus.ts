@@ -1,5 +1,5 @@
 /**
- * Prepares the bus of a server, which its worker lacks the permissions for.
+ * Prepares the bus of a server. Its worker lacks the permissions to do so.
  *
  * @module
  */

@@ -90,7 +90,8 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
   const { port1: port, port2: remote } = new MessageChannel();
   const message = { commandName, served, settings, proxies: readProxyVariables(), logFormat: log, socketCalls, caller };
   const ports = [remote, ...socketCalls ? [socketCalls] : [], ...transferred];
-  const worker = await launchWorker({ module, access, message }, ports);
+  // The preparation of the bus may wait for a lock.
+  const worker = await Promise.race([launchWorker({ module, access, message }, ports), signal.then(toServiceStatus)]);
   if (typeof worker === "number") return worker;
   let killTimer: Timer | undefined;
   try {

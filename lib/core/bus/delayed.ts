@@ -97,6 +97,14 @@ export interface DelayedEvents {
    */
   cancel(id: string): Promise<boolean>;
 
+  /**
+   * Finds the events that were scheduled with a `key` and no author, on any topic, without a listing. Only NATS has this
+   * method, since its listing reads each event.
+   *
+   * @returns their ids; none if only a listing can find them
+   */
+  findKey?(key: string): Promise<readonly string[]>;
+
   /** Cancels the event that was scheduled with a topic and a `key`, as {@linkcode DelayedEvents.cancel} does. */
   cancelKey(topic: string, key: string): Promise<boolean>;
 

@@ -65,9 +65,7 @@ export function formatState(session: MqttSession, producer: SessionProducer): st
   return JSON.stringify(state);
 }
 
-function describeFeed(
-  feed: Feed,
-): Pick<SessionState, "positions" | "routes"> {
+function describeFeed(feed: Feed): Pick<SessionState, "positions" | "routes"> {
   const { mark } = feed;
   const isAhead = (other: Mark | undefined): other is Mark => other !== undefined && other.count > mark.count;
   const isKept = ({ keptUntil }: Route) => keptUntil > mark.count;

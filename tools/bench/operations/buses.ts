@@ -14,7 +14,7 @@ export const SIZES = {
 /** Number of the events that a read returns. The topic `recent` has as many, at the end of the bus. */
 export const PAGE = 10;
 
-/** What the operations must know about a filled bus. */
+/** The ids and times of a filled bus that the operations need. */
 export interface FilledBus {
   /** The time of the first event of the topic `recent`. */
   readonly since: string;

@@ -1,7 +1,7 @@
 /** The figures of all operations, and the marks on those that cost too much. */
 
 /** Factor above which a cell is marked. */
-export const MAX_RATIO = 3;
+const MAX_RATIO = 3;
 
 /** The CPU time of the servers for one operation, in milliseconds. */
 export interface Cell {

@@ -5,7 +5,7 @@ import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { PAGE } from "./buses.ts";
 import type { Clients } from "./clients.ts";
 
-export const INTERFACES = ["HTTP", "WebSocket", "9P", "MQTT", "ntfy"] as const;
+type Interface = "HTTP" | "WebSocket" | "9P" | "MQTT" | "ntfy";
 
 /** Runs an operation once. A read checks its result, since an empty one would be cheap. */
 export type Call = (clients: Clients) => Promise<unknown>;
@@ -13,7 +13,7 @@ export type Call = (clients: Clients) => Promise<unknown>;
 const utf8 = new TextEncoder();
 
 /** The operations. Those that write come last, so that the others all read the same bus. */
-export const OPERATIONS: Readonly<Record<string, Partial<Record<typeof INTERFACES[number], Call>>>> = {
+export const OPERATIONS: Readonly<Record<string, Partial<Record<Interface, Call>>>> = {
   "the last event of a topic": {
     HTTP: async ({ http }) => assert.equal((await http("GET", "/last/color")).text, "red"),
     WebSocket: ({ socket }) => replay(socket, "color", "latest", 1),
@@ -54,9 +54,14 @@ export const OPERATIONS: Readonly<Record<string, Partial<Record<typeof INTERFACE
   },
   "list the groups": { HTTP: ({ http }) => expectItems(http("GET", "/work"), 1) },
   "the oldest jobs": { HTTP: ({ http }) => expectItems(http("GET", "/work/backlog?limit=20"), 20) },
-  "the newest jobs": { HTTP: ({ http }) => expectItems(http("GET", "/work/backlog?limit=20&order=newest"), 20) },
+  "the newest jobs, with previews": {
+    HTTP: ({ http }) => expectItems(http("GET", "/work/backlog?limit=20&order=newest&search="), 20),
+  },
   "look up a job": { HTTP: ({ http, jobId }) => http("GET", `/work/backlog/job?id=${encodeURIComponent(jobId)}`) },
-  "a page of schedules": { HTTP: ({ http }) => http("GET", "/later/page?limit=20") },
+  "a page of schedules": {
+    HTTP: async ({ http }) =>
+      assert.equal(JSON.parse((await http("GET", "/later/page?limit=20")).text).events.length, 20),
+  },
   "the metrics": { HTTP: ({ http }) => http("GET", "/metrics") },
   "take and finish a job": {
     async HTTP({ http }) {

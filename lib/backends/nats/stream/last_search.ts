@@ -1,6 +1,6 @@
 /**
- * Finds the last few events of some filters. JetStream cannot read backwards, but a new consumer reports how many events
- * follow its start. So the search narrows a range by counts, and reads only the headers of that range.
+ * Finds the last few events of some filters. JetStream cannot read backwards, but a new consumer reports how many
+ * events follow its start. So the search narrows a range by counts, and reads only the headers of that range.
  *
  * @module
  */
@@ -22,7 +22,7 @@ export interface LastSearch {
   readonly last: number;
   /** The last sequence of the stream. */
   readonly head: number;
-  /** Replays the headers after a sequence. Its subjects may match more events than {@linkcode isCounted}, but not fewer. */
+  /** Replays the headers after a sequence. Its subjects may match more events than are counted, but not fewer. */
   replayAfter(after: number): StreamReplay;
   isCounted(event: RawEvent): boolean;
 }

@@ -52,9 +52,9 @@ export async function findSequenceBeforeTime(
   for (let lookback = LOOKBACK_EVENTS;; lookback *= 8) {
     const after = Math.max(0, start - lookback);
     // If even the event at that start is dated late enough, earlier ones may be, too: the server's clock is behind.
-    const isLate = after > 0 &&
+    const isAlreadySince = after > 0 &&
       await findSequenceBefore(replayHeaders(stream, { after }, signal), after + 1, since) === after;
-    if (!isLate) return await searchAfter(after);
+    if (!isAlreadySince) return await searchAfter(after);
   }
 }
 

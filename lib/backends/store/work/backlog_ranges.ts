@@ -1,7 +1,7 @@
 /**
- * Counts and lists the backlog of a group in ranges. A dashboard asks again and again, and most of a long backlog has not
- * changed meanwhile. So the totals of each range are remembered, until one of its events is removed, expires, or becomes
- * a job ahead of the group's position.
+ * Counts and lists the backlog of a group in ranges. A dashboard asks again and again, while most of a long backlog
+ * stays the same. So the totals of each range are remembered, until one of its events is removed, expires, or becomes a
+ * job ahead of the group's position.
  *
  * @module
  */

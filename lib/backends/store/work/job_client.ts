@@ -125,8 +125,9 @@ export class JobClient {
   /**
    * Removes the workers whose processes have died, and those whose leases have expired. Ends the expired jobs.
    *
-   * @param poller the key of a process that polls. A probe takes half a millisecond, so a poll stops at the first living
-   * process, and the next one continues there. Each poller begins after its own key, so together they soon probe all
+   * @param poller the key of a process that polls, or `hub` for one without a lock. A probe takes half a millisecond,
+   * so a poll stops at the first living process, and the next one continues there. Each poller begins after its own
+   * key, so together they soon probe all
    */
   async cleanUp(poller?: string): Promise<void> {
     await this.#expireLeases();

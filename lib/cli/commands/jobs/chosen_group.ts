@@ -108,20 +108,15 @@ export class ChosenGroup {
    */
   async findNewestJobId(): Promise<string> {
     // A waiting job may begin between two lists, so the second one has all states.
-    const job = await this.#findFirstJob(RECENT_STATES, "newest") ??
-      await this.#findFirstJob(["waiting", ...RECENT_STATES], "oldest");
+    const findFirst = async (states: readonly JobState[], order: JobRange["order"]) =>
+      (await this.groups.firstJobs(this.name, { states, order, limit: 1 })).at(0);
+    const job = await findFirst(RECENT_STATES, "newest") ?? await findFirst(["waiting", ...RECENT_STATES], "oldest");
     if (job === undefined) {
       throw new CommandError(
         `cannot find a job in ${this.name}: it has had none, or has kept none; ${MISSING_JOB_REASON}`,
       );
     }
     return job.id;
-  }
-
-  async #findFirstJob(states: readonly JobState[], order: JobRange["order"]): Promise<JobStatus | undefined> {
-    const { groups, name } = this;
-    const jobs = await (groups.firstJobs?.(name, { states, order, limit: 1 }) ?? groups.jobs(name, states));
-    return jobs.at(order === "oldest" ? 0 : -1);
   }
 
   /** Looks a job up. Reports on standard error if the group does not have it. */

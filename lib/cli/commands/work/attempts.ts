@@ -44,7 +44,7 @@ const POLL_RANGE_MS = [5, 250] as const;
 const LOCK_FD = 10;
 const PAYLOAD_FD = 11;
 
-/** Characters of a job's key in its tag. The tags of the largest batch must fit into a variable of 128 KiB. */
+/** Characters of a job's key in its tag. The tags of the largest batch must fit into one argument of 128 KiB. */
 const TAG_LENGTH = 11;
 
 /** Number of descriptors that an idle worker has open, at most. */

@@ -86,8 +86,9 @@ export class HttpJobs {
       throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");
     }
     const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
+    // The client may disconnect, or lose its permission, while the claim waits for its commit.
     const mayTake = ({ topic, payload }: RawEvent) =>
-      visitor.mayRead(topic, payload) && visitor.findJoinRefusal(workRequest) === undefined;
+      !request.signal.aborted && visitor.mayRead(topic, payload) && visitor.findJoinRefusal(workRequest) === undefined;
     const terms = { secret: crypto.randomUUID(), leaseMs, mayTake };
     const poll = { context, workRequest, terms, waitMs: wait * 1000 };
     // It takes a millisecond to open a group.
@@ -188,7 +189,7 @@ export class HttpJobs {
 async function takeReadyJob(poll: JobPoll): Promise<LeasedJob | undefined> {
   const { context: { bus: { groups }, visitor, responses }, workRequest, terms } = poll;
   if (groups?.takeLeased === undefined) return undefined;
-  // It does not wait, so nothing needs to end it. But it counts against the client's limits.
+  // It waits for no job, so nothing needs to end it. But it counts against the client's limits.
   const response = responses.add(await admitPoll(poll), () => ({ end() {} }));
   try {
     const job = await groups.takeLeased(toProxyRequest(workRequest, { name: CLIENT_NAME, visitor }), terms);

@@ -127,10 +127,11 @@ export class WorkRoutes {
     const { group, visitor } = context;
     const { state: requested = [], limit = Infinity, order, search } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
-    const range = { states: requested.length === 0 ? undefined : states, order: order ?? "oldest" };
     let jobs: readonly Output<typeof JOB>[] = await this.#readJobs(context, {
-      ...range,
-      limit: search === undefined ? limit : Infinity,
+      states: requested.length === 0 ? undefined : states,
+      order,
+      // The dashboard asks for previews by an empty search, which each job matches.
+      limit: search ? Infinity : limit,
     });
     if (search !== undefined) {
       jobs = await this.#searchJobs(context, jobs, search, limit);
@@ -149,15 +150,17 @@ export class WorkRoutes {
     });
   }
 
-  /** Returns the first jobs of a range, among them all that the client may read up to its limit. */
+  /** Returns enough jobs to fill the limit of a range with those that the client may read. */
   async #readJobs(context: GroupRequest, range: JobRange): Promise<readonly JobStatus[]> {
     const { group, visitor } = context;
     const { states, order, limit } = range;
     const groups = requireGroups(context);
     const name = [group, ...states ?? []].join(" ");
-    if (groups.firstJobs !== undefined && limit <= MAX_RANGE_JOBS) {
-      const list = groups.firstJobs.bind(groups, group, range);
-      const jobs = await this.#singleFlight.runShared(`${name}/${order}/${limit}`, list);
+    if (limit <= MAX_RANGE_JOBS) {
+      const jobs = await this.#singleFlight.runShared(
+        `${name}/${order}/${limit}`,
+        () => groups.firstJobs(group, range),
+      );
       if (jobs.length < limit || jobs.every(({ topic }) => visitor.mayRead(topic))) return jobs;
     }
     const jobs = await this.#singleFlight.runShared(name, () => groups.jobs(group, states));
@@ -209,6 +212,7 @@ export class WorkRoutes {
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
   async #readText({ request, visitor, group }: GroupRequest): Promise<string> {
+    // Most answers have no body. For any other, the access to `body` would create a stream.
     if (!request.headers.has("content-length") && request.body === null) return "";
     const text = readLossyText(await readBody(request, visitor, this.#limits), toEventHeaders(request.headers));
     await visitor.refresh();

@@ -7,6 +7,7 @@ import { PRIORITY_HEADER } from "../../../../lib/core/event/headers.ts";
 import { JOB_STATES, type JobState } from "../../../../lib/core/work/work.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { formatEpochMs } from "../../../../lib/platform/time/clock.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { chooseCases } from "../../../support/slow_cases.ts";
@@ -26,7 +27,7 @@ async function compareWithListing(bus: RawBus, limit: number, step: string): Pro
   );
   assert.deepEqual(await groups.jobs("g", ["expired"]), select(["expired"]), step);
   for (const states of [["waiting"], ["retrying", "expired"], JOB_STATES] as const) {
-    const list = (order: "oldest" | "newest") => groups.firstJobs!("g", { states, order, limit });
+    const list = (order: "oldest" | "newest") => groups.firstJobs("g", { states, order, limit });
     assert.deepEqual(await list("oldest"), select(states).slice(0, limit), step);
     assert.deepEqual(await list("newest"), select(states).reverse().slice(0, limit), step);
   }
@@ -86,7 +87,7 @@ for (const [kind, seed] of RUNS) {
   });
 }
 
-Deno.test("a repeated count or page reads only the end of a backlog, and the expired jobs need none of it", async () => {
+Deno.test("the polls of a dashboard read little of a backlog that has been counted", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
   await (await awaitReady(bus.work("g", "a:*"))).return();
@@ -97,7 +98,9 @@ Deno.test("a repeated count or page reads only the end of a backlog, and the exp
     await read().finally(() => queries.restore());
     return JSON.stringify(queries.calls.map(({ result }) => result)).length;
   };
-  const listPage = () => groups.firstJobs!("g", { order: "oldest", limit: 20 });
+  await using hub = await serveHub(bus, { port: 0 });
+  const listPage = async () =>
+    assert.equal((await (await fetch(`${hub.url}/work/g?limit=20&search=`)).json()).length, 20);
   const first = await measureRead(listPage);
   for (const read of [listPage, () => groups.list(), () => groups.jobs("g", ["expired"])]) {
     assert.ok(await measureRead(read) < first / 10, `${read}`);

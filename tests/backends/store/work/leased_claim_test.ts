@@ -1,8 +1,10 @@
 /** A job that is taken under a lease, without a worker that joins its group. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
-import { awaitReady } from "../../../../lib/conformance/support/reading.ts";
+import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
+import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { beforeEachCommit } from "./commits.ts";
 
@@ -44,4 +46,20 @@ Deno.test("a lease takes no job that is out of its reach, and leaves no worker b
   ) => [name, filters, workers, jobs.waiting]);
   assert.deepEqual(states, [["g", ["a", "b"], 0, 1], ["limited", ["a"], 0, 1]]);
   assert.equal(await take("g", ["a"]), "a");
+});
+
+Deno.test("a hub gives the job of a killed worker to those that have only leases", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`);
+  await bus.publish("a", "");
+  const jobs = bus.work("g", "a", { proxy: true });
+  await takeJob(jobs);
+  await jobs.return();
+  await using _hub = await serveHub(bus, { port: 0 });
+  const sql = new Sqlite(`${directory.path}/bus`);
+  sql.exec(`INSERT INTO workers VALUES (99, 'g', 'killed', '{"backoffMs":[0,0]}', 0);
+    UPDATE jobs SET state = 'running', worker = 99`);
+  sql.close();
+  const request = { group: "g", filters: ["a"], options: {} };
+  await until("the job", async () => (await bus.groups.takeLeased!(request, TERMS))?.attempt === 2);
 });

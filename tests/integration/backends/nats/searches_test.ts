@@ -5,7 +5,6 @@ import { StreamReplay } from "../../../../lib/backends/nats/stream/replay.ts";
 import { formatEpochMs } from "../../../../lib/platform/time/clock.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { replaceMethod } from "../../../support/replace.ts";
-import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
 const STREAM = { stream: "EVENTS" } as const;
@@ -62,25 +61,38 @@ testOnNats("the first jobs of a backlog are listed without the others", STREAM, 
   await publishAll(bus, Array.from({ length: 6000 }, (_, at) => at % 2 === 0 ? "job" : "other"));
   const all = await bus.groups!.jobs("g");
   for (const [order, expected] of [["oldest", all], ["newest", all.toReversed()]] as const) {
-    const [found, messages] = await countMessages(() => bus.groups!.firstJobs!("g", { order, limit: 20 }));
+    const [found, messages] = await countMessages(() => bus.groups!.firstJobs("g", { order, limit: 20 }));
     assert.deepEqual(found, expected.slice(0, 20));
     assert.ok(all.length === 3000 && messages < 400, `${messages} messages`);
   }
 });
 
+testOnNats("a listing of a topic has only its pending schedules", STREAM, async (bus) => {
+  const due = formatEpochMs(Date.now() + 3_600_000);
+  const [kept, cancelled] = await Promise.all(
+    ["a", "a", "a.b"].map((topic, at) => bus.publish(topic, `${at}`, { due })),
+  );
+  assert.equal((await bus.later!.list({ topic: "a" })).length, 2);
+  // From here on, the index of the process answers.
+  await bus.later!.list();
+  await bus.later!.cancel(cancelled.id);
+  assert.deepEqual((await bus.later!.list({ topic: "a" })).map(({ id }) => id), [kept.id]);
+});
+
 testOnNats(
-  "the schedules of a topic are listed, and the first one has let the stream allow TTLs",
+  "the first schedule allows TTLs, so that the server reads the stream in one pass",
   STREAM,
   async (bus, server) => {
-    if (!NatsServer.hasSchedules) return;
-    const due = formatEpochMs(Date.now() + 3_600_000);
-    const [kept, cancelled] = await Promise.all(
-      ["a", "a", "a.b"].map((topic, at) => bus.publish(topic, `${at}`, { due })),
-    );
-    assert.equal((await bus.later!.list({ topic: "a" })).length, 2);
-    await bus.later!.cancel(cancelled.id);
-    assert.deepEqual((await bus.later!.list({ topic: "a" })).map(({ id }) => id), [kept.id]);
-    // Without that, the server would block a stream with many subjects for seconds.
+    await bus.publish("a", "", { due: formatEpochMs(Date.now() + 3_600_000) });
     await server.administer(async ({ streams }) => assert.ok((await streams.info("EVENTS")).config.allow_msg_ttl));
   },
 );
+
+testOnNats("a key is found on each of its topics", STREAM, async (bus) => {
+  const due = formatEpochMs(Date.now() + 3_600_000);
+  const schedule = async (topic: string, key: string) => (await bus.publish(topic, "", { due, key })).id;
+  const ids = [await schedule("a", "dog"), await schedule("mail:ann@example.com", "dog")];
+  await schedule("a", "cat");
+  assert.deepEqual((await bus.later!.findKey!("dog")).toSorted(), ids.sort());
+  assert.deepEqual(await bus.later!.findKey!("bird"), []);
+});
