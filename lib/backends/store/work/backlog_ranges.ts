@@ -31,7 +31,7 @@ export interface BacklogRange extends Pick<IdPage, "position" | "isLast" | "next
   readonly newest: string | undefined;
   /** The events of the range, including those that have become jobs. */
   readonly ids: IdSpan;
-  /** The result of {@linkcode countKnown} for them. */
+  /** The result of {@linkcode sumKnown} for them. */
   readonly known: number;
 }
 
@@ -104,6 +104,11 @@ export class BacklogRanges {
     return found;
   }
 
+  /** Forgets a group that is deleted. Its successor may have the same position and filters. */
+  forget(name: string): void {
+    this.#counted.delete(name);
+  }
+
   #readRange(view: BacklogView, start: BacklogRange["start"]) {
     const cursor = { ...view.group, position: start.position };
     const page = (start.isDense ? this.#host.readNextIds?.(cursor) : undefined) ?? this.#readPageIds(cursor);
@@ -111,8 +116,8 @@ export class BacklogRanges {
     const { live, expired, ...end } = page;
     const all = [...live, ...expired];
     const ids = toIdSpan(all);
-    // The count comes first, so that it does not vouch for a job that is made between the two queries.
-    const known = countKnown(view, ids);
+    // The checksum comes first, so that it does not vouch for a job that is made between the two queries.
+    const known = sumKnown(view, ids);
     const knownIds = known === 0 ? new Set() : findKnownIds(view.sql, cursor.name, all, view.lastJob);
     const waitingIds = live.filter((id) => !knownIds.has(id));
     const [oldest, newest] = [waitingIds.at(0), waitingIds.at(-1)]
@@ -142,7 +147,7 @@ export class BacklogRanges {
 
 /** Whether the totals of a range still hold. An expired event leaves no tombstone, so its range is always read. */
 function isCurrent(view: BacklogView, { expired, nextExpiry, ids, known }: BacklogRange): boolean {
-  return expired === 0 && !hasPassed(nextExpiry) && countKnown(view, ids) === known;
+  return expired === 0 && !hasPassed(nextExpiry) && sumKnown(view, ids) === known;
 }
 
 function toIdSpan(ids: readonly string[]): IdSpan {
@@ -153,14 +158,15 @@ function toIdSpan(ids: readonly string[]): IdSpan {
 }
 
 /**
- * Counts the jobs, and the forgotten ones, whose ids lie in a span. Usually there are none. The span of a late event
- * may have millions, so the result is `NaN` once the count would cost more than a lookup of each id.
+ * Returns a checksum of the jobs, and the forgotten ones, whose ids lie in a span. Usually there are none, and it is 0.
+ * It adds up the numbers of the jobs, which no other group has. The span of a late event may have millions of jobs,
+ * so the result is `NaN` once the sum would cost more than a lookup of each id.
  */
-function countKnown({ sql, group, lastJob }: BacklogView, { count, low, high }: IdSpan): number {
+function sumKnown({ sql, group, lastJob }: BacklogView, { count, low, high }: IdSpan): number {
   if (count === 0) return 0;
   const inSpan = "WHERE name = ?1 AND id BETWEEN ?2 AND ?3 || x'ff'";
-  const query = `SELECT count(*) AS number FROM (SELECT 1 FROM jobs ${inSpan} AND +number <= ?4
+  const query = `SELECT count(*), total(number) FROM (SELECT number FROM jobs ${inSpan} AND +number <= ?4
     UNION ALL SELECT 1 FROM forgotten ${inSpan} LIMIT ?5 + 1)`;
-  const known = sql.getNumber(query, group.name, low, high, lastJob, 2 * count) ?? 0;
-  return known > 2 * count ? NaN : known;
+  const [[known, sum]] = sql.allArrays<[number, number]>(query, group.name, low, high, lastJob, 2 * count);
+  return known > 2 * count ? NaN : sum;
 }

@@ -86,9 +86,11 @@ export class HttpJobs {
       throw createOverloadError("HTTP clients hold too many job leases on this hub; retry later");
     }
     const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
-    // The client may disconnect, or lose its permission, while the claim waits for its commit.
+    // The client may disconnect, or lose its permission, while the claim waits for its commit. Deno watches the
+    // connection only from the first access to the signal on.
+    const { signal } = request;
     const mayTake = ({ topic, payload }: RawEvent) =>
-      !request.signal.aborted && visitor.mayRead(topic, payload) && visitor.findJoinRefusal(workRequest) === undefined;
+      !signal.aborted && visitor.mayRead(topic, payload) && visitor.findJoinRefusal(workRequest) === undefined;
     const terms = { secret: crypto.randomUUID(), leaseMs, mayTake };
     const poll = { context, workRequest, terms, waitMs: wait * 1000 };
     // It takes a millisecond to open a group.

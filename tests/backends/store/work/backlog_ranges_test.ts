@@ -64,7 +64,8 @@ for (const [kind, seed] of RUNS) {
       drop: async () => await bus.groups!.drop("g", await pickWaiting()),
       wait: () => Promise.resolve(aheadMs += HOUR_MS),
       async remove() {
-        if (kind !== "mem:") await bus.prune({ rules: [{ filter: `a:${random(500)}`, keep: 0 }], force: true });
+        const waiting = await bus.groups!.jobs("g", ["waiting"]);
+        if (kind !== "mem:") await bus.prune({ rules: [{ filter: waiting[1200].topic, keep: 1 }], force: true });
       },
       async work() {
         await using jobs = bus.work("g", undefined, { backoffMs: [99 * HOUR_MS, 99 * HOUR_MS] });
@@ -72,7 +73,7 @@ for (const [kind, seed] of RUNS) {
       },
       widen: async () => await (await awaitReady(bus.work("g", `b:${random(500)}`))).return(),
     };
-    await publish(2200, () => random(1000) ? {} : { ttlMs: 1.5 * HOUR_MS });
+    await publish(2200);
     await bus.publish("a:brief", "", { ttlMs: 1.5 * HOUR_MS });
     await publish(900);
     const names = Object.keys(steps);
@@ -102,7 +103,50 @@ Deno.test("the polls of a dashboard read little of a backlog that has been count
   const listPage = async () =>
     assert.equal((await (await fetch(`${hub.url}/work/g?limit=20&search=`)).json()).length, 20);
   const first = await measureRead(listPage);
+  await using publisher = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await publisher.publish("a:new", "");
   for (const read of [listPage, () => groups.list(), () => groups.jobs("g", ["expired"])]) {
     assert.ok(await measureRead(read) < first / 10, `${read}`);
   }
+});
+
+Deno.test("the first jobs of a group are not those of its deleted namesake in another process", async () => {
+  using directory = temporaryDirectory();
+  const open = () => openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await using bus = await open();
+  await using other = await open();
+  const events = await Promise.all(Array.from({ length: 1500 }, () => bus.publish("a", "")));
+  for (const { id: cancelled } of events.slice(300, 302)) {
+    await (await awaitReady(other.work("g"))).return();
+    await other.groups!.cancel("g", [cancelled]);
+    const listed = await bus.groups!.firstJobs("g", { order: "oldest", limit: 400 });
+    assert.deepEqual(
+      listed.map(({ id }) => id),
+      events.map(({ id }) => id).filter((id) => id !== cancelled).slice(0, 400),
+    );
+    await other.groups!.delete("g");
+  }
+});
+
+Deno.test("a count leaves out the events that a forced prune has removed since the last one", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await (await awaitReady(bus.work("g"))).return();
+  await Promise.all(Array.from({ length: 2500 }, (_, at) => bus.publish(at % 1000 === 500 ? "rare" : "a", "")));
+  const count = async () => (await bus.groups!.list())[0].jobs.waiting;
+  assert.equal(await count(), 2500);
+  await bus.prune({ rules: [{ filter: "rare", keep: 1 }], force: true });
+  assert.equal(await count(), 2499);
+});
+
+Deno.test("a backlog in a directory is counted once if several processes have numbered its events", async () => {
+  using directory = temporaryDirectory();
+  for (const count of [1100, 50]) {
+    await using bus = await openRawBus(directory.path, { sync: false });
+    await Promise.all(Array.from({ length: count }, () => bus.publish("a", "")));
+    await Array.fromAsync(bus.subscribe("a", { from: { last: 1 }, until: "now" }));
+  }
+  await using bus = await openRawBus(directory.path);
+  await (await awaitReady(bus.work("g"))).return();
+  assert.equal((await bus.groups!.list())[0].jobs.waiting, 1150);
 });

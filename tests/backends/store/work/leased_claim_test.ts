@@ -1,5 +1,6 @@
 /** A job that is taken under a lease, without a worker that joins its group. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
@@ -62,4 +63,41 @@ Deno.test("a hub gives the job of a killed worker to those that have only leases
   sql.close();
   const request = { group: "g", filters: ["a"], options: {} };
   await until("the job", async () => (await bus.groups.takeLeased!(request, TERMS))?.attempt === 2);
+});
+
+Deno.test("a new filter begins after the events that a leased claim has passed", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`, { log() {} });
+  const take = () => bus.groups.takeLeased!({ group: "g", filters: ["a"], options: {} }, TERMS);
+  await (await awaitReady(bus.work("g", "a"))).return();
+  for (const payload of ["1", "2"]) await bus.publish("a", payload);
+  await take();
+  await bus.publish("b", "passed");
+  await take();
+  await using jobs = await awaitReady(bus.work("g", "b"));
+  await bus.publish("b", "new");
+  assert.equal((await takeJob(jobs)).text(), "new");
+});
+
+Deno.test("a client that disconnects while its claim waits for the lock gets no lease", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus`);
+  await (await awaitReady(bus.work("g", "a"))).return();
+  const { id } = await bus.publish("a", "");
+  await using hub = await serveHub(bus, { port: 0 });
+  const sql = new Sqlite(`${directory.path}/bus`);
+  sql.exec("BEGIN IMMEDIATE");
+  const { mock: claims } = mock.method(bus.groups as Required<typeof bus.groups>, "takeLeased");
+  const client = new AbortController();
+  const answer = fetch(`${hub.url}/work/g`, { method: "POST", signal: client.signal }).catch(() => {});
+  await until("the claim", () => claims.callCount() > 0);
+  client.abort();
+  await answer;
+  const { mayTake } = claims.calls[0].arguments[1];
+  const event = (await bus.subscribe("a", { from: "start", until: "now" }).next()).value!;
+  await until("the end of the request", () => !mayTake(event));
+  sql.close();
+  assert.equal(await claims.calls[0].result, undefined);
+  const { state, failures } = await bus.groups.job("g", id) ?? {};
+  assert.deepEqual([state, failures], ["waiting", 0]);
 });

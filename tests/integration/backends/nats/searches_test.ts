@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { StreamReplay } from "../../../../lib/backends/nats/stream/replay.ts";
 import { formatEpochMs } from "../../../../lib/platform/time/clock.ts";
+import { secondsLater } from "../../../support/clock.ts";
 import { randomNumbers } from "../../../support/random.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { testOnNats } from "./test_on_nats.ts";
@@ -44,6 +45,14 @@ testOnNats("the last events before any event are found among busy and quiet peri
     assert.deepEqual(found.filter((at) => at < end), expected, `${last} before ${end}`);
     assert.ok(messages - found.length <= last + 300, `${messages} messages for ${last} before ${end}`);
   }
+});
+
+testOnNats("the last events are found behind many expired ones", STREAM, async (bus) => {
+  await Promise.all(
+    Array.from({ length: 1500 }, (_, at) => bus.publish("a", `${at}`, at % 100 ? { ttlMs: 60_000 } : {})),
+  );
+  using _clock = secondsLater(120);
+  assert.deepEqual(await readNumbers(bus, "a", { from: { last: 5 } }), [1000, 1100, 1200, 1300, 1400]);
 });
 
 testOnNats("a search by time reads no events of other topics", STREAM, async (bus) => {
