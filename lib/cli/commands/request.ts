@@ -17,7 +17,7 @@ import { logLine } from "../output/failure.ts";
 import { TerminalHint } from "../output/progress.ts";
 import { printResult } from "../output/stdout.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { HEADER_OPTION, parseHeaders } from "./pub/mod.ts";
+import { checkKey, HEADER_OPTION, parseHeaders } from "./pub/mod.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; you can then leave out BUS" },
@@ -27,6 +27,7 @@ const options = {
     value: "DURATION",
     help: "exit with status 124 if no answer arrives within DURATION (default: 30s)",
   },
+  key: { value: "KEY", help: "set an idempotency key: until the request expires, a repeat only waits for its answer" },
   header: HEADER_OPTION,
   ...HELP_OPTION,
 } as const;
@@ -44,6 +45,7 @@ exits with status 1.`,
   examples: [
     ["ollie request /tmp/a resize < photo.png > small.png", "send a photo to a worker, and wait for the result"],
     ["ollie request -W 5s -d 21 /tmp/a double", "send a text, and wait for at most five seconds"],
+    ["ollie request --key push-7 -W 1h -d 'git push' /tmp/a approval", "ask once, even if you repeat the command"],
   ],
 };
 
@@ -54,6 +56,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const topic = operands[1] ?? values.topic;
   if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC, or -t TOPIC");
   checkTopic(topic);
+  checkKey(values.key);
   const { timeout = "30s" } = values;
   const timeoutMs = parseTimeout(timeout, "--timeout");
   const headers = parseHeaders(values.header);
@@ -67,7 +70,7 @@ export async function run(args: readonly string[]): Promise<number> {
     using _waitingNotice = new TerminalHint("ollie request").showAfterDelay(
       `waiting for an answer, for at most ${timeout}`,
     );
-    const response = await bus.request(topic, payload, { timeoutMs, headers });
+    const response = await bus.request(topic, payload, { timeoutMs, headers, key: values.key });
     await printResult(response.payload);
     return 0;
   } catch (error) {

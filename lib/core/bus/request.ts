@@ -4,13 +4,16 @@
  *
  * @module
  */
+import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { hasCode } from "../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
 import { addTtlHeader, readTtlMs } from "../event/headers.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
-import type { RawBus, RequestOptions } from "./bus.ts";
+import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
+import { DEFAULT_KEY_FOR_MS } from "./publish/options.ts";
 import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
@@ -48,8 +51,8 @@ export class RequestError extends BusError {
 
 /** The part of a bus, or of a `Spoke`, that a request needs. */
 interface Requester<Topic, Payload, Answer> extends Pick<RawBus, "inbox"> {
-  publish(topic: Topic, payload: Payload, options: { readonly headers: EventHeaders }): Promise<unknown>;
-  subscribe(topic: string, options: { readonly signal?: AbortSignal; onGap(gap: BusError): void }): {
+  publish(topic: Topic, payload: Payload, options: RawPublishOptions): Promise<Published>;
+  subscribe(topic: string, options: RawSubscribeOptions): {
     readonly ready: Promise<void>;
     next(): Promise<IteratorResult<Answer, undefined>>;
     return(): Promise<unknown>;
@@ -65,7 +68,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   bus: Requester<Topic, Payload, Answer>,
   topic: Topic,
   payload: Payload,
-  { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
+  { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers, key }: RequestOptions,
 ): Promise<Answer> {
   signal?.throwIfAborted();
   const waitMs = Math.min(timeoutMs, MAX_TIMER_MS);
@@ -77,15 +80,27 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   signal?.addEventListener("abort", onAbort);
   let response: Answer | undefined;
   const sendAndReceive = async () => {
-    const replyTo = `${bus.inbox ? await bus.inbox(ended.signal) : REPLY_PREFIX}${generateIdentity()}`;
+    const name = key === undefined ? generateIdentity() : deriveReplyName(topic, key);
+    const replyTo = `${bus.inbox ? await bus.inbox(ended.signal) : REPLY_PREFIX}${name}`;
     if (ended.signal.aborted) return;
     // An answer that was removed or is too long must not look like none.
-    replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
-    await replies.ready;
-    // A bus without the capability `expiry` would refuse the option, but takes the header.
-    await bus.publish(topic, payload, {
-      headers: { ...addTtlHeader(headers, deadline - programTime.now()), [REPLY_TO]: replyTo },
-    });
+    const subscribe = (from?: { since: string }) => bus.subscribe(replyTo, { from, signal, ...REJECT_ON_LOSS });
+    const publish = (options?: RawPublishOptions) =>
+      bus.publish(topic, payload, {
+        ...options,
+        // A bus without the capability `expiry` would refuse the option, but takes the header.
+        headers: { ...addTtlHeader(headers, deadline - programTime.now()), [REPLY_TO]: replyTo },
+      });
+    if (key === undefined) {
+      replies = subscribe();
+      await replies.ready;
+      await publish();
+    } else {
+      const { time } = await publishOnce(publish, replyTo, waitMs);
+      if (ended.signal.aborted) return;
+      // An earlier answer belongs to a request that has expired.
+      replies = subscribe({ since: time });
+    }
     response = (await replies.next()).value;
     if (response === undefined) {
       throw new BusError("closed", markPublic(`no answer to the request ${JSON.stringify(topic)}: the bus is closed`));
@@ -112,6 +127,30 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   const reason = response.headers?.[REPLY_ERROR];
   if (reason !== undefined) throw new RequestError(`the request ${JSON.stringify(topic)} failed: ${reason}`);
   return response;
+}
+
+/**
+ * Returns the end of the reply topic for a key, in the form of an identity. The inbox before it keeps users apart, so
+ * the hash need not be cryptographic. A page without TLS would have no such hash.
+ */
+function deriveReplyName(topic: unknown, key: string): string {
+  const hashes = [0, 1].flatMap((half) => computeHashPair(JSON.stringify([half, topic, key])));
+  return hashes.map((hash) => hash.toString(16).padStart(8, "0")).join("");
+}
+
+/** Publishes a request, unless one with its reply topic has yet to expire. Returns the first one. */
+async function publishOnce(
+  publish: (options: RawPublishOptions) => Promise<Published>,
+  key: string,
+  timeoutMs: number,
+): Promise<Published> {
+  try {
+    return await publish({ key, keyForMs: Math.max(1, Math.ceil(timeoutMs)) });
+  } catch (error) {
+    // On NATS, each key has the default duration.
+    if (!hasCode(error, "unsupported") || timeoutMs > DEFAULT_KEY_FOR_MS) throw error;
+    return await publish({ key });
+  }
 }
 
 /**

@@ -46,7 +46,12 @@ const PUBLISH_RULES: OptionRules<PublishOptions> = {
   headers: OBJECT,
 };
 
-export const REQUEST_RULES: OptionRules<RequestOptions> = { headers: OBJECT, timeoutMs: MILLISECONDS, signal: SIGNAL };
+export const REQUEST_RULES: OptionRules<RequestOptions> = {
+  headers: OBJECT,
+  timeoutMs: MILLISECONDS,
+  key: KEY_RULE,
+  signal: SIGNAL,
+};
 
 export const SUBSCRIBE_RULES: OptionRules<SubscribeOptions> = {
   from: acceptAny(acceptWords("now", "start", "latest", "retained"), {

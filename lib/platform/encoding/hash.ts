@@ -1,5 +1,5 @@
 /**
- * Fast hashes, for names of files and numbers of qids. They are not cryptographic.
+ * Fast hashes, for names of files, numbers of qids and reply topics. They are not cryptographic.
  *
  * @module
  */

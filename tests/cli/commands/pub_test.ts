@@ -194,6 +194,14 @@ Deno.test("ollie pub --json names the first duplicate and counts all, or names e
   assert.equal(readEvents(bus).length, 4);
 });
 
+Deno.test("ollie pub --json -v answers each line with a line", async () => {
+  using directory = temporaryDirectory();
+  const row = '{"topic":"row","payload":1,"key":"a"}';
+  const stdin = ["", row, '{"topic":"a\\tb","payload":1}', "", row, "", ""].join("\n");
+  const { stdout } = await callOllie(["pub", "--json", "-v", "--keep-going", directory.path], { stdin });
+  assert.match(stdout, /^\n(\S+)\n\trefused\t[^\t\n]*topic[^\t\n]*\n\n\1\tduplicate\n\n$/);
+});
+
 Deno.test("ollie pub refuses contradictory options", async () => {
   for (
     const [args, reason] of [

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
-import { MemoryBus, REPLY_ERROR, REPLY_TO } from "../../../lib/backends/mod.ts";
+import { MemoryBus, REPLY_ERROR, REPLY_TO, SqliteBus } from "../../../lib/backends/mod.ts";
 import { type Published, reply, RequestError } from "../../../mod.ts";
+import { awaitReady, take } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a request returns the first answer in the inbox of its bus", async () => {
   await using bus = Object.assign(new MemoryBus(), { inbox: () => Promise.resolve("reply.ann") });
@@ -70,4 +73,27 @@ Deno.test("a request is not answered under a topic that does not begin with repl
   assert.equal(await reply(bus, { headers: { [REPLY_TO]: "door.open" } }, "now"), false);
   await bus.publish("last", "");
   assert.equal((await all.next()).value?.topic, "last");
+});
+
+Deno.test("a repeat of a request gets the answer that has come meanwhile, until the request expires", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  await using requests = await awaitReady(bus.subscribe("approval"));
+  const ask = async (signal?: AbortSignal) =>
+    (await bus.request("approval", "", { key: "k", timeoutMs: 3_600_000, signal })).text();
+  const stop = new AbortController();
+  const first = ask(stop.signal);
+  const [request] = await take(requests, 1);
+  stop.abort();
+  await assert.rejects(first);
+  await reply(bus, request, "yes");
+  const { now } = Date;
+  let offsetMs = 3_000_000;
+  using _date = replaceMethod(Date, "now", () => now() + offsetMs);
+  assert.equal(await ask(), "yes");
+
+  offsetMs = 3_630_000;
+  const second = ask();
+  await reply(bus, (await take(requests, 1))[0], "no");
+  assert.equal(await second, "no");
 });

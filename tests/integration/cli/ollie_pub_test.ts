@@ -1,10 +1,13 @@
 /** The shell function `ollie_pub`, in the shells that it is for. */
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { encodeTopic } from "../../../lib/core/event/topic.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { AS_OTHERS, ollie, OLLIE_IN_SHELL } from "../../support/ollie.ts";
+import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
 const SHELLS = { bash: ["bash", "-c"], zsh: ["zsh", "-f", "-c"] } as const;
@@ -12,6 +15,8 @@ const FUNCTION = (await ollie(["completions", "--pub"])).stdout;
 
 /** Takes the place of ollie, and prints its arguments. */
 const RECORDER = `ollie() { printf '<%s>' "$@"; }`;
+
+const WITHOUT_PROXIES = "unset HTTP_PROXY http_proxy HTTPS_PROXY https_proxy ALL_PROXY all_proxy";
 
 /** Length of the time in the name of an event, and of the `_` after it. */
 const TIME_LENGTH = "2026-05-08T12:34:56,123456789+00:00_".length;
@@ -147,7 +152,7 @@ for (const shell of ["bash", "zsh"] as const) {
       ["--data", "x", path, "n"],
       [`${path}/missing`, "n"],
       [`${path}/linked`, "n"],
-      ["ws://localhost", "n"],
+      ["nats://localhost", "n"],
       ["-x", "n"],
       ["", "n"],
       ...["", "two words", "küche", "a..b", ".a", "a.", "__a", "a.*", ">", "-x", "\n", "x".repeat(201), "/".repeat(67)]
@@ -161,6 +166,51 @@ for (const shell of ["bash", "zsh"] as const) {
     assert.equal(stdout, `<pub><${path}><n>`);
     assert.equal((await run(shell, `umask 077; ollie_pub "$@"`, [path, "n"])).stdout, `<pub><${path}><n>`);
     assert.deepEqual(listNames(path), []);
+  });
+
+  test("sends events to a hub with curl, which gets the token on no command line", async () => {
+    using directory = temporaryDirectory();
+    await using bus = new SqliteBus(`${directory.path}/bus.db`);
+    await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("ann-t0ken ann pub=n:*\n") });
+    const curl = `#!/bin/sh\necho "$@" >> '${directory.path}/arguments'\nPATH=\${PATH#*:} exec curl "$@"\n`;
+    Deno.writeTextFileSync(`${directory.path}/curl`, curl, { mode: 0o755 });
+    const script = `${WITHOUT_PROXIES}; PATH=$2:$PATH
+      ollie_pub -d '@a b' "$1" n:1; printf 'x\\0\\n\\n' | ollie_pub "$1/" n:2; ollie_pub -d '' "$1" n:3
+      ollie_pub -d 1 "$1" other`;
+    const { code, stdout, stderr } = await run(shell, script, [
+      hub.url.replace("http://", "ws://:ann-t0ken@"),
+      directory.path,
+    ]);
+    assert.deepEqual([code, stdout], [1, ""]);
+    assert.match(stderr, /^ollie_pub: cannot publish to ws:\/\/127.0.0.1:\d+: .*may not publish "other"\n$/);
+    const events = await Array.fromAsync(bus.subscribe(">", { from: "start", until: "now" }));
+    assert.deepEqual(
+      events.map((event) => [event.text(), event.headers]),
+      ["@a b", "x\0\n\n", ""].map((text) => [text, { "published-by": "ann" }]),
+    );
+    assert.doesNotMatch(Deno.readTextFileSync(`${directory.path}/arguments`), /t0ken/);
+  });
+
+  test("stores an event once when the hub's response is lost", async () => {
+    using directory = temporaryDirectory();
+    await using bus = new SqliteBus(`${directory.path}/bus.db`);
+    await using hub = await serveHub(bus, { port: 0 });
+    let connections = 0;
+    using proxy = await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {
+      client.pipe(server);
+      if (++connections > 1) server.pipe(client);
+      else server.once("data", () => client.destroy());
+    });
+    const script = `${WITHOUT_PROXIES}; echo red | ollie_pub ws://127.0.0.1:${proxy.port} color`;
+    assert.deepEqual([await run(shell, script, []), connections], [{ code: 0, stdout: "", stderr: "" }, 2]);
+    const events = bus.subscribe(">", { from: "start", until: "now" });
+    assert.deepEqual(await Array.fromAsync(events, (event) => event.text()), ["red\n"]);
+  });
+
+  test("leaves a topic that needs escapes to ollie pub, with the token in a variable", async () => {
+    const ollie = `ollie() { echo "$OLLIE_BUS" "$@"; }`;
+    const { stdout } = await run(shell, "ollie_pub -d 1 ws://:t0ken@127.0.0.1:1 a/b", [], { ollie });
+    assert.equal(stdout, "ws://:t0ken@127.0.0.1:1 pub -d 1 -t a/b\n");
   });
 
   test("creates a missing directory, and reports a topic that breaks a rule", async () => {

@@ -187,3 +187,30 @@ Deno.test("a request with an invalid topic for its answer does not make the resp
   const [request] = await take(requests, 1);
   assert.equal(await reply(service, request, "42"), false);
 });
+
+Deno.test("a request with a key is asked once for each user, over WebSocket and HTTP", async () => {
+  await using hub = await startHub();
+  await using requests = hub.bus.subscribe("double");
+  await requests.ready;
+  const ask = async (token: string) => (await hub.connect(token).request("double", token, { key: "k" })).text();
+  for (const token of ["ann-t0ken", "eve-t0ken"]) {
+    const answers = [ask(token), ask(token)];
+    const [request] = await take(requests, 1);
+    await reply(hub.bus, request, `for ${request.text()}`);
+    const headers = { ...bearer(token), "idempotency-key": "k" };
+    answers.push(fetch(`${hub.url}/request/double`, { method: "POST", headers }).then((response) => response.text()));
+    assert.deepEqual(await Promise.all(answers), Array(3).fill(`for ${token}`));
+  }
+  assert.equal((await Array.fromAsync(hub.bus.subscribe("double", { from: "start", until: "now" }))).length, 2);
+});
+
+Deno.test("an anonymous client cannot ask with a key, since all such clients share an inbox", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, {
+    port: 0,
+    tokens,
+    anonymous: true,
+  });
+  await using client = new HubBus(hub.url);
+  await assert.rejects(client.request("double", "21", { key: "k" }), /other anonymous clients could read its answer/);
+});

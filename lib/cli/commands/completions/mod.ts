@@ -38,7 +38,7 @@ export const command: Command = {
 Run the script when the shell starts, or save it where the shell finds it. Save it again after an update of ollie.
 
 With --pub, print the shell function ollie_pub instead. It takes the arguments of ollie pub, and publishes into a
-directory much faster. For other buses, and for options that it does not support, it runs ollie pub.`,
+directory, or with curl to a hub, much faster. For other buses, and for options that it does not support, it runs ollie pub.`,
   options,
   examples: [
     ['eval "$(ollie completions bash)"', "enable completion in bash, with this line in ~/.bashrc"],

@@ -1,8 +1,15 @@
-# ollie_pub [-d TEXT] DIR TOPIC publishes an event from bash 5 or zsh, as `ollie pub` does, but without starting ollie.
-# It leaves all that it does not know to `ollie pub`: other systems, options, buses and topics, a missing directory, a
-# bus that other users can change, and a umask that would hide the event from its readers.
+# ollie_pub [-d TEXT] BUS TOPIC publishes an event from bash 5 or zsh, as `ollie pub` does, but without starting ollie.
+# It writes into a directory, or sends the event to a hub with curl. It leaves all that it does not know to `ollie pub`:
+# other systems, options, buses and topics, a missing directory, a bus that other users can change, and a umask that
+# would hide the event from its readers.
 # This function was printed by `ollie completions --pub`.
 ollie_pub() {
+  case $#:${1-}:${3-} in
+    2:ws://* | 2:wss://* | 2:http://* | 2:https://* | 4:-d:ws://* | 4:-d:wss://* | 4:-d:http://* | 4:-d:https://*)
+      _ollie_post "$@"
+      return
+      ;;
+  esac
   # Only on Linux does `sync` take a file, and wait for the disk. An old bash lacks the clock, and `local -`.
   if [[ $OSTYPE != linux* || -z ${ZSH_VERSION-}${EPOCHREALTIME-} ]]; then
     ollie pub "$@"
@@ -68,6 +75,46 @@ ollie_pub() {
     fi
     now=$((now + 1))
   done
+}
+
+# Publishes to a hub. It retries for half a minute, under a key that makes the hub store the event once.
+_ollie_post() {
+  if [[ -n ${ZSH_VERSION-} ]]; then emulate -L zsh; fi
+  local bus=$1 topic=$2 token='' host key response code
+  local -a options
+  if [[ $# == 4 ]]; then bus=$3 topic=$4; fi
+  host=${bus#*://}
+  if [[ $host == :*@* ]]; then
+    token=${host%%@*} token=${token#:} host=${host#*@}
+  fi
+  # Other characters need escapes, curl has other rules for proxies and certificates, and it hangs on a closed input.
+  if [[ $token$topic == *[^A-Za-z0-9._:-]* || $host == *[^A-Za-z0-9._:/-]* || .$topic. == *..* || $topic == -* ||
+    -n ${TRACEPARENT-}${OLLIE_CA-}${HTTP_PROXY-}${http_proxy-}${HTTPS_PROXY-}${https_proxy-}${ALL_PROXY-}${all_proxy-} ]] ||
+    ! { true 3<&0; } 2> /dev/null || ! command -v curl > /dev/null || ! key=$(command od -An -N16 -tx1 /dev/urandom); then
+    # The variable keeps the token off the command line.
+    if [[ $# == 4 ]]; then OLLIE_BUS=$bus ollie pub -d "$2" -t "$topic"; else OLLIE_BUS=$bus ollie pub -t "$topic"; fi
+    return
+  fi
+  options=(
+    --silent --write-out '\n%{http_code}%{errormsg}' --retry 30 --retry-delay 1 --retry-max-time 30 --retry-all-errors
+    --connect-timeout 10 --speed-limit 1 --speed-time 10 --header 'Content-Type:' --header "Idempotency-Key: ${key// /}"
+    --data-binary @- --config /dev/fd/3
+  )
+  case $bus in
+    wss:* | https:*) options+=("https://${host%/}/pub/$topic") ;;
+    *) options+=("http://${host%/}/pub/$topic") ;;
+  esac
+  response=$(
+    if [[ $# == 4 ]]; then exec < <(printf %s "$2"); fi
+    command curl --disable "${options[@]}" 3< <([[ -z $token ]] || printf 'oauth2-bearer = "%s"\n' "$token")
+  ) || true
+  code=${response##*$'\n'}
+  [[ $code == 200 && $response == *'"id":'* ]] && return
+  # The last line before the status is the hub's reason.
+  response=${response%$'\n'*} response=${response%$'\n'} response=${response##*$'\n'}
+  if [[ -n ${code:3} ]]; then response=${code:3}; fi
+  printf 'ollie_pub: cannot publish to %s: %s\n' "${bus%%://*}://$host" "${response:-status $code}" >&2
+  return 1
 }
 
 # Copies standard input to standard output, which is the file $1. Fails for more than the 10 MiB that readers accept.

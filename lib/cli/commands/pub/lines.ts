@@ -28,6 +28,9 @@ const MAX_JSON_LINE_BYTES = 8 * MAX_PAYLOAD_BYTES;
 /** The errors that concern one line. */
 const LINE_ERRORS = [EventLineError, TopicError, BusError, InputTooLongError];
 
+/** Prints the warnings about a published event, and with `--verbose` the answer to an event or to another line. */
+export type Reporter = (result: Published | Error | "blank") => Promise<void>;
+
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
   readonly values: { readonly lines: boolean; readonly verbose: boolean; readonly "keep-going": boolean };
@@ -46,7 +49,7 @@ interface LineOptions {
 export async function publishLines(
   options: LineOptions,
   { publisher, bus }: { readonly publisher: Publisher; readonly bus?: RawBus },
-  report: (published: Published) => Promise<void>,
+  report: Reporter,
 ): Promise<void> {
   const { values } = options;
   const maxBytes = values.lines ? options.maxPayloadBytes : MAX_JSON_LINE_BYTES;
@@ -60,6 +63,10 @@ export async function publishLines(
   /** The numbers of the lines without an acknowledgement, the first one last. */
   let pendingLines: number[] = [];
   const getNextLine = () => pendingLines.at(-1) ?? lastReadLine + 1;
+  let lastAnsweredLine = 0;
+  const answerBlankLines = async () => {
+    for (; lastAnsweredLine + 1 < getNextLine(); lastAnsweredLine++) await report("blank");
+  };
   // With --verbose, the ids show which lines are published, and a blocked write of one would keep a listener waiting.
   using _signals = values.verbose ? undefined : reportLinesAtSignal(() => [getNextLine(), lastReadLine]);
   try {
@@ -73,7 +80,8 @@ export async function publishLines(
         ? publishGoodLines({ publishBatch }, texts, parse)
         : publishInOrder({ publishBatch }, texts.values().map((line) => parse(line)));
       for await (const result of results) {
-        const number = pendingLines.pop();
+        if (values.verbose) await answerBlankLines();
+        const number = lastAnsweredLine = pendingLines.pop() ?? 0;
         if (result instanceof Error) {
           badCount++;
           logLine("ollie pub", `line ${number}: ${result.message}`, { level: "error" });
@@ -86,9 +94,10 @@ export async function publishLines(
               `line ${number}: not published again: ${result.id} has the same topic and key, or time and id`,
             );
           }
-          await report(result);
         }
+        await report(result);
       }
+      if (values.verbose) await answerBlankLines();
     }
   } catch (error) {
     if (!(error instanceof Error && LINE_ERRORS.some((kind) => error instanceof kind))) throw error;

@@ -174,6 +174,13 @@ export const BUS_ERRORS = {
 
 const KEY_EXPECTED = `1 to ${MAX_KEY_CHARACTERS} characters; send a text that no other event of the topic has`;
 
+/** The value of the header `Idempotency-Key`. */
+export const IDEMPOTENCY_KEY = v.pipe(
+  v.string(),
+  v.nonEmpty(KEY_EXPECTED),
+  v.maxLength(MAX_KEY_CHARACTERS, KEY_EXPECTED),
+);
+
 const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0. ` +
   "For more, a restricted token needs `priority=N`.";
 
@@ -221,7 +228,7 @@ export const PUBLISH = {
   }),
   headers: v.object({
     "Idempotency-Key": describeOptional(
-      v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_KEY_CHARACTERS, KEY_EXPECTED)),
+      IDEMPOTENCY_KEY,
       "A request that repeats a topic and key within two minutes, or within `key_for`, publishes nothing. " +
         "With `due` or `cron`, it replaces the waiting schedule. After that has fired, the same `due` is a repeat.",
       "order-5",

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BODY_ERRORS, BUS_ERRORS, EVENT_RESPONSE, MAX_WAIT_SECONDS, PUBLISH } from "./events.ts";
+import { BODY_ERRORS, BUS_ERRORS, EVENT_RESPONSE, IDEMPOTENCY_KEY, MAX_WAIT_SECONDS, PUBLISH } from "./events.ts";
 import type { Operation } from "./operation.ts";
-import { BINARY_CONTENT, createSecondsParameter, describe } from "./schemas.ts";
+import { BINARY_CONTENT, createSecondsParameter, describe, describeOptional } from "./schemas.ts";
 import * as v from "./valibot.ts";
 
 const ANSWER = {
@@ -24,8 +24,15 @@ export const REQUEST = {
   summary: "Publish a request, and wait for its answer",
   description: "A worker with `--reply` answers. The client needs only the permission to publish on the topic. The " +
     "event keeps the same headers as with `POST /pub/{topic}`. A waiting request counts as a connection, towards the " +
-    "limits of the hub and of its user. A repeated request runs again.",
+    "limits of the hub and of its user.",
   params: PUBLISH.params,
+  headers: v.object({
+    "Idempotency-Key": describeOptional(
+      IDEMPOTENCY_KEY,
+      "Until the request expires, a repeat with the same topic and key publishes nothing, and gets the same answer.",
+      "push-7",
+    ),
+  }),
   query: v.strictObject({
     timeout: v.optional(
       describe(

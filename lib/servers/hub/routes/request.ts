@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { BatchEvent } from "../../../core/bus/bus.ts";
+import type { BatchEvent, Published, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { request as sendRequest, RequestError } from "../../../core/bus/request.ts";
-import { adaptTextMark, type EventHeaders, markText, type RawEvent, TEXT_MARK } from "../../../core/event/event.ts";
+import { adaptTextMark, markText, type RawEvent, TEXT_MARK } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
@@ -22,7 +22,7 @@ const TIMEOUT_MARGIN_MS = 1000;
 /** Options of {@linkcode serveRequest}. */
 export interface ServeRequestOptions extends BodyLimits {
   /** Admits and publishes an event of the client. */
-  publish(event: BatchEvent): Promise<unknown>;
+  publish(event: BatchEvent): Promise<Published>;
 }
 
 /**
@@ -33,7 +33,7 @@ export interface ServeRequestOptions extends BodyLimits {
  */
 export async function serveRequest(
   context: RequestContext,
-  { params: { topic }, query }: Input<typeof REQUEST>,
+  { params: { topic }, query, headers: { "Idempotency-Key": key } }: Input<typeof REQUEST>,
   options: ServeRequestOptions,
 ): Promise<Response> {
   const { request, visitor, responses } = context;
@@ -49,6 +49,7 @@ export async function serveRequest(
         timeoutMs,
         signal,
         headers,
+        key,
       });
     } catch (error) {
       if (signal.aborted) return undefined;
@@ -80,11 +81,11 @@ async function readRequest({ request, bus, visitor }: RequestContext, topic: str
     // Without tokens of its own, a hub in front of another one must use the inbox that it has there.
     inbox: async (signal?: AbortSignal) => visitor.access?.inbox ?? await bus.inbox?.(signal) ?? visitor.inbox,
     subscribe: bus.subscribe.bind(bus),
-    publish(topic: string, _: undefined, { headers }: { readonly headers: EventHeaders }) {
-      const event = { topic, payload, options: { headers } };
+    async publish(topic: string, _: undefined, publishOptions: RawPublishOptions) {
+      const published = await options.publish({ topic, payload, options: publishOptions });
       // Thousands of requests may wait for minutes, and no ceiling counts a payload once it is published.
       payload = new Uint8Array();
-      return options.publish(event);
+      return published;
     },
   };
   return { requester, headers: content.headers };
