@@ -10,6 +10,7 @@ import {
   matchesDelayedQuery,
 } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
+import { escapeFilter } from "../../core/filter/foreign_wildcard.ts";
 import { formatJobAction } from "../../core/work/fields.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
 import { PartialRetryError } from "../../core/work/rules.ts";
@@ -27,6 +28,7 @@ import {
   type WorkerStatus,
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
+import { extractRawField, parseJson } from "../../platform/encoding/json.ts";
 import { BusError, markPublic, prefixLocation } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
@@ -131,20 +133,31 @@ export class HubGroups implements RawWorkGroups {
   }
 
   /** @param query further parameters of the request */
-  async jobs(group: string, states?: readonly JobState[], query?: Record<string, string>): Promise<ListedJob[]> {
+  async jobs(
+    group: string,
+    states?: readonly JobState[],
+    query?: Record<string, string> | string[][],
+  ): Promise<ListedJob[]> {
     if (states?.length === 0) return [];
     const parameters = new URLSearchParams(query);
     for (const state of states ?? []) parameters.append("state", state);
     return await this.#api.requestJson("GET", `${formatGroupPath(group)}?${parameters}`);
   }
 
-  firstJobs(group: string, { states, order, limit }: JobRange): Promise<ListedJob[]> {
-    return this.jobs(group, states, { order, limit: String(limit) });
+  firstJobs(group: string, { states, filters = [], order, limit }: JobRange): Promise<ListedJob[]> {
+    const query = [
+      ["order", order],
+      ["limit", String(limit)],
+      ...filters.map((filter) => ["filter", escapeFilter(filter)]),
+    ];
+    return this.jobs(group, states, query);
   }
 
   async job(group: string, id: string): Promise<JobDetails | undefined> {
     const response = await this.#fetchJobPart(group, "job", id);
-    return response && this.#api.parse<JobDetails>(response);
+    const job = response && this.#api.parse<JobDetails>(response);
+    const result = job && response && extractRawField(response.text, "result");
+    return job && result !== undefined ? { ...job, result: parseJson(result) } : job;
   }
 
   async payload(group: string, id: string): Promise<Uint8Array | undefined> {
@@ -160,10 +173,10 @@ export class HubGroups implements RawWorkGroups {
   }
 
   async settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
-    const { text, reason, ...parameters } = formatJobAction(action);
+    const { text, reason, result, ...parameters } = formatJobAction(action);
     const query = new URLSearchParams(parameters);
     const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${query}`;
-    const status = await this.#api.requestStatus("POST", path, text ?? reason ?? "", [404, 410]);
+    const status = await this.#api.requestStatus("POST", path, text ?? reason ?? result ?? "", [404, 410]);
     return status === 404 ? "lost" : status === 410 ? "cancelled" : "ok";
   }
 

@@ -255,6 +255,10 @@ export class HubWorker implements ClientObserver {
 
   async #settleJob(job: HubJob, answer: JobAnswer): Promise<void> {
     if (job.lossError !== undefined) throw job.lossError;
+    // The hub would close the connection, and the job would run again for ever.
+    if (answer.type === "done" && (answer.result?.length ?? 0) > this.#maxTextLength) {
+      answer = { type: "fail", reason: "its result is too long for the hub; raise the hub's --max-message" };
+    }
     this.#activeJobs.delete(job.name);
     this.#settlingJobs.add(job);
     this.#capacity = this.#desiredCapacity;

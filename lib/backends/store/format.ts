@@ -92,12 +92,13 @@ const STEPS: readonly Step[] = [
   },
   {
     format: 10,
-    // A copy is found by its origin, a schedule by its topic, and a marked lane by its priority.
+    // A copy is found by its origin, a schedule by its topic, and a marked lane by its priority. A job has a result.
     shared:
       `CREATE TABLE origins (time TEXT, topic TEXT, original TEXT, id TEXT, PRIMARY KEY (time, topic, original, id))
     STRICT, WITHOUT ROWID; CREATE INDEX origins_by_id ON origins (id);
     CREATE INDEX schedules_by_topic ON schedules (topic);
-    CREATE INDEX marked_lanes ON lanes (name, priority DESC) WHERE priority NOT NULL`,
+    CREATE INDEX marked_lanes ON lanes (name, priority DESC) WHERE priority NOT NULL;
+    ALTER TABLE jobs ADD COLUMN result TEXT`,
     database: "CREATE INDEX backdated ON log (topic, key) WHERE stamp NOT NULL AND removed = 0",
   },
 ];

@@ -22,8 +22,8 @@ const DEL = 0x7f;
  * them. Also the separators of lines and paragraphs, at which Python's HTTP clients split a line.
  */
 const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
-/** White space that a payload loses on a line, and characters that are escaped there. */
-const CHANGED_ON_LINE = new RegExp(`^\\s|\\s$|[\\r\\n]|${UNSAFE_IN_JSON.source}`);
+/** Characters that are replaced or escaped on a line. Alternatives would be far slower than one class. */
+const CHANGED_ON_LINE = new RegExp(`[\\r\\n${UNSAFE_IN_JSON.source.slice(1)}`);
 const utf8 = new TextEncoder();
 
 /** The values of {@linkcode PayloadEncoding}. */
@@ -132,7 +132,7 @@ function isTranscoded(payload: Uint8Array | string, headers: EventHeaders | unde
 
 /** Whether `parseEventLine` returns a JSON payload unchanged. It keeps the characters that the line has. */
 function isLosslessAsJsonLine(text: string): boolean {
-  return !CHANGED_ON_LINE.test(text);
+  return text.trim().length === text.length && !CHANGED_ON_LINE.test(text);
 }
 
 /**

@@ -4,10 +4,11 @@
  *
  * @module
  */
+import { isTooComplex, MAX_VALUE_DEPTH, tryParseJson } from "../../platform/encoding/json.ts";
 import { quoteStart } from "../../platform/runtime/options.ts";
 import { parseDuration } from "../../platform/time/duration.ts";
 import { parseTime } from "../../platform/time/parse.ts";
-import { type JobAction, shortenReason } from "./job.ts";
+import { type JobAction, MAX_RESULT_LENGTH, shortenReason } from "./job.ts";
 import { type GroupStart, MAX_WORKER_NAME_LENGTH, type Rate, type RawWorkOptions } from "./work.ts";
 
 /** Maximum time of a lease, in milliseconds. */
@@ -142,10 +143,21 @@ const NAME: Syntax<string> = {
   format: String,
 };
 
+/** The result of a job, as its record keeps it. */
+export const RESULT: Syntax<string> = {
+  expected: `JSON of at most ${MAX_RESULT_LENGTH} characters and ${MAX_VALUE_DEPTH} levels`,
+  parse(text) {
+    const isValid = text.length <= MAX_RESULT_LENGTH && !isTooComplex(text, MAX_VALUE_DEPTH) && tryParseJson(text);
+    return isValid ? text : undefined;
+  },
+  format: String,
+};
+
 /** The arguments of the actions on a job. */
 export const ACTION_FIELDS: FieldTable<{
   delayMs: number;
   reason: string;
+  result: string;
   text: string;
   skipped: number;
   batch: string;
@@ -155,6 +167,7 @@ export const ACTION_FIELDS: FieldTable<{
 }> = {
   delayMs: ["delay", DURATION],
   reason: ["reason", createStringSyntax()],
+  result: ["result", RESULT],
   text: ["text", createStringSyntax()],
   skipped: ["skipped", createIntegerSyntax(0)],
   batch: ["batch", NAME],
@@ -187,11 +200,14 @@ export function formatWorkOptions(options: RawWorkOptions): Record<string, strin
  */
 export function parseJobAction<Type extends JobAction["type"]>(type: Type, fields: Fields): JobAction & { type: Type };
 export function parseJobAction(type: JobAction["type"], fields: Fields): JobAction {
-  const { delayMs, reason, text, skipped = 0, batch, leaseMs, secret, held } = parseFields(fields, ACTION_FIELDS);
+  const values = parseFields(fields, ACTION_FIELDS);
+  const { delayMs, reason, result, text, skipped = 0, batch, leaseMs, secret, held } = values;
   const throwMissing = (name: string): never => {
     throw fields.refuse(name, "is missing");
   };
   switch (type) {
+    case "done":
+      return { type, result };
     case "log":
       return { type, text: text ?? throwMissing("text"), skipped, ...batch && { batch } };
     case "extend":

@@ -10,8 +10,8 @@ import { type EventParts, RawEvent } from "../event/event.ts";
 
 /** A worker's answer to a job, after which the worker does not have the job any more. */
 export type JobAnswer =
-  /** The worker has handled the event. */
-  | { readonly type: "done" }
+  /** The worker has handled the event. `result` is JSON of at most 65,536 characters, which the job's record keeps. */
+  | { readonly type: "done"; readonly result?: string | undefined }
   /** The attempt has failed. Another one follows, unless this was the last that the worker allows. */
   | { readonly type: "retry"; readonly delayMs?: number | undefined; readonly reason?: string | undefined }
   /** No attempt can succeed. The job is dead at once. */
@@ -48,7 +48,10 @@ export interface JobOutput {
   readonly text: string;
   /** Number of characters that came before the text, and were left out. */
   readonly skipped: number;
-  /** The random name of a batch whose jobs share this output. With an empty text, the job only joins the batch. */
+  /**
+   * The random name of a batch whose jobs share this output. With an empty text, the job only joins the batch. It shows
+   * the output of the first batch that it joins. Its erasure removes the output of each.
+   */
   readonly batch?: string | undefined;
 }
 
@@ -78,6 +81,9 @@ export function isAnswer<Action extends JobAction>(action: Action): action is Ac
 
 /** Maximum characters of output that an attempt keeps; earlier output is dropped. */
 export const MAX_OUTPUT_LENGTH = 65_536;
+
+/** Maximum characters of the JSON of a result. Unlike output, it cannot be cut. */
+export const MAX_RESULT_LENGTH = 65_536;
 
 /** Time for which a job collects output before it passes it to its group, in milliseconds. */
 const LOG_FLUSH_DELAY_MS = 100;
@@ -338,6 +344,9 @@ export class RawJob extends RawEvent {
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
     if (output.batch !== this.#pendingOutput.batch) this.#flush();
+    // The text of a batch must keep its order when another job takes over as its writer.
+    const writer = output.batch !== undefined && output.text !== "" ? batchWriters.get(output.batch) : undefined;
+    if (writer !== undefined && writer !== this) writer.#flush();
     this.#pendingOutput = { ...joinOutput(this.#pendingOutput, output), batch: output.batch };
     this.#batch ??= output.batch;
     if (output.batch !== undefined && output.text !== "") batchWriters.set(output.batch, this);
@@ -365,9 +374,12 @@ export class RawJob extends RawEvent {
     const output = this.#pendingOutput;
     this.#pendingOutput = NO_OUTPUT;
     if (output.batch !== undefined && batchWriters.get(output.batch) === this) batchWriters.delete(output.batch);
-    // The group must have the batch's output before this job's own output or answer, or a follower would miss it.
-    const writer = this.#batch === undefined ? undefined : batchWriters.get(this.#batch);
-    if (writer !== undefined) writer.#flush();
+    // The group must have the batch's output before this job's own output or answer, or a follower would miss it. It
+    // must also know a further batch that this job joins.
+    for (const batch of [this.#batch, output.batch]) {
+      const writer = batch === undefined ? undefined : batchWriters.get(batch);
+      if (writer !== undefined) writer.#flush();
+    }
     // A job must not fail because of its log. The answer reports the same error.
     return output.text === "" && output.batch === undefined ? undefined : this.#owner.log?.(output).catch(() => {});
   }

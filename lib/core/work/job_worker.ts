@@ -32,6 +32,8 @@ export interface JobResult {
   readonly value?: unknown;
   /** The reason for a requester, if it must not read the one in `answer`. */
   readonly publicReason?: string;
+  /** Time for which the job's slot stays empty after the answer, in milliseconds. Other workers get the job meanwhile. */
+  readonly restMs?: number | undefined;
 }
 
 /** The batches of a {@linkcode JobWorker}. */
@@ -179,6 +181,11 @@ export class JobWorker {
   async #answerJob(job: RawJob): Promise<void> {
     const result = await this.#callHandler(job, this.#handleJob);
     const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
+    if (result.restMs !== undefined) {
+      await this.#recordAnswer(job, answer);
+      await sleep(result.restMs, this.#closing.signal);
+      return this.#takeJob();
+    }
     // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
     this.#takeJob();
     await this.#recordAnswer(job, answer);

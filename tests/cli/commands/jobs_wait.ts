@@ -89,3 +89,25 @@ export async function checkJobFilters(address: string): Promise<void> {
   assert.equal((await runAction("retry", address, "-e", "b.*")).stdout, "trying again: 1\n");
   assert.equal(await list(), "b.3");
 }
+
+/** Checks that a wait with `-e` depends on its own jobs alone. */
+export async function checkFilteredWait(address: string): Promise<void> {
+  await using bus = await openRawBus(address);
+  const wait = async (filter: string, ...args: string[]) =>
+    (await runAction("wait", address, "-e", filter, ...args)).code;
+  await using jobs = await awaitReady(bus.work("g", "run.>"));
+  for (const topic of ["run.1.a", "run.2.a", "run.1.b", "run.3.a"]) await bus.publish(topic, "");
+  assert.equal(await wait("run.1.*", "-W", "50ms"), 124);
+  await (await takeJob(jobs)).ack();
+  await (await takeJob(jobs)).fail("no such shard");
+  const last = await takeJob(jobs);
+  assert.equal(await wait("run.1.*", "-W", "50ms"), 124);
+  await last.ack();
+  assert.deepEqual([await wait("run.1.*"), await wait("run.3.*", "-W", "50ms")], [0, 124]);
+  const { code, stderr } = await runAction("wait", address, "-e", "run.2.*", "-e", "run.1.*");
+  assert(code === 1 && /is dead: no such shard\n$/.test(stderr), stderr);
+  await bus.publish("other", "");
+  for (const filter of ["run.4.*", "other"]) {
+    assert.match((await runAction("wait", address, "-e", filter)).stderr, /no job of g matches/);
+  }
+}

@@ -1,5 +1,5 @@
 /**
- * Finds the bytes that the jobs of erased events have left: their output, the reasons of their failures, and the ids of
+ * Finds the bytes that the jobs of erased events have left: their output, their results, the reasons of their failures, and the ids of
  * their topics. These are in the tables of the work groups, and in two kinds of events: replies and announcements.
  *
  * @module
@@ -20,11 +20,11 @@ import { ALL_ROWS, redactJson, rewriteNames, rewriteRows } from "./erasure.ts";
 import { PRUNE_BATCH_SIZE, type Rule } from "./rules.ts";
 
 /**
- * A page of jobs, each with whether it must end before an erasure, and whether it has output or a reason. A running job
+ * A page of jobs, each with whether it must end before an erasure, and whether it has output, a result or a reason. A running job
  * may print more, and one in a lane needs the id of its topic.
  */
 const SELECT_JOBS = `SELECT number, id, topic, replacement, worker NOT NULL OR (lane NOT NULL AND instr(topic, ':')),
-    reason != '' OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
+    reason != '' OR result NOT NULL OR EXISTS (SELECT 1 FROM attempts WHERE job = jobs.number AND (text != '' OR reason != ''))
   FROM jobs WHERE number > ? ORDER BY number LIMIT ${PRUNE_BATCH_SIZE}`;
 
 const FIND_NEXT_BATCH = "SELECT min(batch) AS number FROM batch_events WHERE batch > ?";
@@ -93,7 +93,7 @@ export class JobTraces {
   }
 
   /**
-   * Erases the output, the reasons and the ids of the jobs whose events are gone. Yields the changes, each of which
+   * Erases the output, the results, the reasons and the ids of the jobs whose events are gone. Yields the changes, each of which
    * needs its own transaction.
    *
    * @param sql the database of the work groups
@@ -144,7 +144,7 @@ export class JobTraces {
 }
 
 function clearJob(sql: Sqlite, [number, id, topic, replacement]: ListedJob): void {
-  sql.run("UPDATE jobs SET reason = '' WHERE number = ?", number);
+  sql.run("UPDATE jobs SET reason = '', result = NULL WHERE number = ?", number);
   sql.run("UPDATE attempts SET reason = '', text = '', skipped = 0 WHERE job = ?", number);
   // Of two jobs that get the same id, one stays in the history.
   sql.run(

@@ -13,10 +13,17 @@ export function findBatch(sql: Sqlite, name: string, key: string): number | unde
 }
 
 /** Adds a job to a batch, and returns the batch's number. The caller stores that in the job's attempt. */
-export function joinBatch(sql: Sqlite, { name, id, topic }: JobRow, key: string): number {
+export function joinBatch(sql: Sqlite, job: JobRow, key: string): number {
+  const { name } = job;
   const batch = findBatch(sql, name, key) ?? sql.insert("INSERT INTO batches VALUES (NULL, ?, ?, 0, '')", name, key);
-  sql.run("INSERT OR IGNORE INTO batch_events VALUES (?, ?, ?)", batch, id, topic);
+  addQuotedEvent(sql, job, key);
   return batch;
+}
+
+/** Records that the output of a batch may quote the event of a job, so that its erasure removes that output. */
+export function addQuotedEvent(sql: Sqlite, { name, id, topic }: JobRow, key: string): void {
+  const insert = "INSERT OR IGNORE INTO batch_events SELECT number, ?, ? FROM batches WHERE name = ? AND key = ?";
+  sql.run(insert, id, topic, name, key);
 }
 
 /** Returns the output of a batch. It is empty for `null`, which an attempt outside a batch has. */

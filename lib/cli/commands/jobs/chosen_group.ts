@@ -39,7 +39,8 @@ export async function chooseGroup(
 ): Promise<string> {
   const allGroups = await listGroupNames(groups);
   if (allGroups.length === 0) {
-    throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP -e FILTER`);
+    const ifOwnJob = ids.length > 0 ? ", or name it with -g if your token may not list it" : "";
+    throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP -e FILTER${ifOwnJob}`);
   }
   const owners = [];
   if (allGroups.length > 1 && ids.length > 0) {

@@ -100,12 +100,12 @@ export interface JobWithPayload {
   readonly group: string;
   readonly job: JobDetails;
   /** The job's payload; `undefined` if the bus has removed its event. */
-  readonly payload: Uint8Array | undefined;
+  readonly payload: Uint8Array | "forbidden" | undefined;
 }
 
 /** Formats a job as a line of JSON, with its payload as in `ollie sub -f json`. */
 export function formatJobJson({ group, job, payload }: JobWithPayload): Uint8Array {
-  const fields = payload === undefined ? "" : `,${formatPayloadFields({ payload, headers: job.headers })}`;
+  const fields = payload instanceof Uint8Array ? `,${formatPayloadFields({ payload, headers: job.headers })}` : "";
   return encodeTerminalSafeJson(`${JSON.stringify({ group, ...job }).slice(0, -1)}${fields}}\n`);
 }
 
@@ -116,7 +116,8 @@ export function describeJob({ group, job, payload }: JobWithPayload): string {
     ? "(not kept: NATS stores no attempts, and a directory stores only recent ones)"
     : undefined;
   const facts = { id, group, time, topic, state, priority, failures, worker, since, due, reason };
-  const head = formatFields({ ...facts, payload: formatPayload(payload, job.headers), attempts });
+  const result = typeof job.result === "string" ? job.result : JSON.stringify(job.result);
+  const head = formatFields({ ...facts, payload: formatPayload(payload, job.headers), result, attempts });
   return [head, ...job.attempts.map(describeAttempt)].join("\n");
 }
 
@@ -133,7 +134,8 @@ function describeAttempt(attempt: Attempt): string {
   });
 }
 
-function formatPayload(payload: Uint8Array | undefined, headers: EventHeaders | undefined): string {
+function formatPayload(payload: JobWithPayload["payload"], headers: EventHeaders | undefined): string {
+  if (payload === "forbidden") return "(this token may not read it)";
   if (payload === undefined) return "(the bus has removed the event)";
   const text = readPayload(payload, headers)?.text;
   if (text === undefined) return `(${payload.length} bytes, which --json prints)`;

@@ -19,6 +19,7 @@ import {
 import { sleep } from "../../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { hasCode } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import { prependDefaultBus, splitAction } from "../../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../../options/args.ts";
@@ -39,7 +40,7 @@ import { waitForJobs } from "./wait.ts";
 
 const ACTIONS = {
   list: "list the jobs of a group, including finished ones",
-  show: "print a job with its payload and attempts (default: the newest)",
+  show: "print a job with its payload, result and attempts (default: the newest)",
   logs: "print the output of a job (default: the newest)",
   wait: "wait until jobs have ended, and exit with status 1 unless all succeeded (default: all jobs)",
   cancel: "cancel a waiting or running job",
@@ -80,7 +81,7 @@ const options = {
     short: "e",
     value: "FILTER",
     many: true,
-    help: "with list, retry, cancel or drop, select only the jobs that match FILTER; with remove-filter, remove it",
+    help: "with list, wait, retry, cancel or drop, select the jobs that match FILTER; with remove-filter, remove it",
   },
   state: {
     short: "s",
@@ -123,6 +124,7 @@ of an attempt's output. NATS keeps no attempts and no output.`,
     ["ollie jobs logs -f -g resize /tmp/a", "follow the output of the newest job"],
     ["ollie jobs show --state dead -g resize /tmp/a", "print each dead job with its payload and attempts"],
     ["ollie jobs wait -g resize -W 1h /tmp/a", "wait until the group has no job left, for an hour at most"],
+    ["ollie jobs wait -g test -e 'shard.run7.*' /tmp/a", "wait for the jobs of one run, whatever the others do"],
     ["ollie jobs retry -g resize /tmp/a", "try all dead jobs again"],
     ["ollie jobs drop -g resize -e 'video.>' /tmp/a", "discard the dead jobs of these events"],
     ["ollie jobs cancel --state waiting -g resize /tmp/a", "cancel all jobs that wait for a worker"],
@@ -158,7 +160,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const findGroup = async () =>
     new ChosenGroup(groups, values.group ?? await chooseGroup(groups, address, action ?? "list", ids), address);
-  if (action === "wait") return await waitForJobs(findGroup, { ids, timeoutMs, later: bus.later });
+  if (action === "wait") return await waitForJobs(findGroup, { ids, filters, timeoutMs, bus });
   const group = await findGroup();
   const { name } = group;
   if (action === undefined || action === "list") {
@@ -226,12 +228,14 @@ function checkOptions({ group, event, state, follow, timeout, watch, json }: Val
   if (action === "remove-filter" && event.length !== 1) {
     throw new UsageError("name one filter: remove-filter -e FILTER");
   }
-  if (event.length > 0 && !isList && action !== "remove-filter" && !Object.hasOwn(CHANGE_LABELS, action)) {
-    throw new UsageError("--event goes with list, retry, cancel, drop and remove-filter");
+  const takesFilters = isList || action === "wait" || action === "remove-filter" ||
+    Object.hasOwn(CHANGE_LABELS, action);
+  if (event.length > 0 && !takesFilters) {
+    throw new UsageError("--event goes with list, wait, retry, cancel, drop and remove-filter");
   }
   for (const filter of event) checkFilter(filter);
   if (timeout !== undefined && action !== "wait") throw new UsageError("--timeout goes with wait");
-  if (state.length > 0 && action === "wait") throw new UsageError("wait takes ids, or a whole group: omit --state");
+  if (state.length > 0 && action === "wait") throw new UsageError("wait takes ids, -e or a whole group: omit --state");
   if (state.length > 0 && isGroupAction(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
   if (follow && action !== "logs") {
     throw new UsageError("--follow goes with logs; to keep a table up to date, use --watch");
@@ -264,7 +268,9 @@ async function printJobs(group: ChosenGroup, ids: readonly string[], json: boole
   for (const id of ids) {
     const job = await group.job(id);
     if (job === undefined) continue;
-    const payload = await group.groups.payload(group.name, id);
+    // A publisher may look up its own job, but not the payload.
+    const payload = await group.groups.payload(group.name, id)
+      .catch((error) => hasCode(error, "forbidden") ? "forbidden" as const : Promise.reject(error));
     const resolved = { group: group.name, job, payload };
     await printResult(json ? formatJobJson(resolved) : `${printedCount === 0 ? "" : "\n\n"}${describeJob(resolved)}`);
     printedCount++;

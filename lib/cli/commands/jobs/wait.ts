@@ -1,15 +1,18 @@
 /**
- * `ollie jobs wait`: polls a group until some of its jobs, or all of them, have ended.
+ * `ollie jobs wait`: polls a group until the jobs with some ids, those of some filters, or all have ended.
  *
  * The status is 0 only if the group has recorded that the jobs have succeeded. It is never inferred from their absence.
  *
  * @module
  */
+import type { RawBus } from "../../../core/bus/bus.ts";
 import type { DelayedEvents } from "../../../core/bus/delayed.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
 import { countUnfinishedJobs } from "../../../core/work/drain.ts";
-import { hasEnded } from "../../../core/work/format.ts";
+import { hasEnded, RECENT_STATES } from "../../../core/work/format.ts";
+import { quoteFilters } from "../../../core/work/group_filters.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
-import type { JobStatus } from "../../../core/work/work.ts";
+import { DEFAULT_JOB_HISTORY, type JobState, type JobStatus } from "../../../core/work/work.ts";
 import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError, ERROR_CODES } from "../../../platform/errors/bus_error.ts";
@@ -32,12 +35,13 @@ type Progress = number | string;
 
 /** Options of {@linkcode waitForJobs}. */
 export interface WaitOptions {
-  /** Ids of the jobs. Without any, the wait is for the whole group. */
+  /** Ids of the jobs. */
   readonly ids: readonly string[];
+  /** Filters of the jobs. Without these and without ids, the wait is for the whole group. */
+  readonly filters: readonly string[];
   /** Maximum time to wait, in milliseconds; `Infinity` for none. */
   readonly timeoutMs: number;
-  /** The delayed events of the bus, whose ids a user may take for those of jobs. */
-  readonly later: DelayedEvents | undefined;
+  readonly bus: RawBus;
 }
 
 /**
@@ -83,17 +87,20 @@ async function finishBy(deadline: number, poll: Promise<Progress>): Promise<Prog
   return progress;
 }
 
-async function createPoll(group: ChosenGroup, { ids, later }: WaitOptions): Promise<() => Promise<Progress>> {
+async function createPoll(group: ChosenGroup, { ids, filters, bus }: WaitOptions): Promise<() => Promise<Progress>> {
+  if (filters.length > 0) return () => pollMatchingJobs(group, filters, bus);
   if (ids.length === 0) return () => pollGroup(group);
-  await group.groups.jobs(group.name, ["cancelled"]).catch((error) => {
+  await group.groups.firstJobs(group.name, { states: ["cancelled"], order: "oldest", limit: 1 }).catch((error) => {
+    // A publisher may look up its own jobs, but list none.
+    if (hasCode(error, "forbidden")) return;
     if (!hasCode(error, "unsupported")) throw error;
     throw new BusError(
       "unsupported",
       "cannot wait for a job by its id: NATS does not record how a job has ended; " +
-        "omit the ids to wait for the whole group, or use ollie request",
+        "omit the ids to wait for the whole group, select jobs with -e, or use ollie request",
     );
   });
-  const jobs = new AwaitedJobs(group, ids, later);
+  const jobs = new AwaitedJobs(group, ids, bus.later);
   return () => jobs.poll();
 }
 
@@ -121,6 +128,49 @@ async function pollGroup({ groups, name, listCommand }: ChosenGroup): Promise<Pr
   return dead + discarded > 0 ? 1 : 0;
 }
 
+/** Polls the jobs of some filters, without reading the backlog of others. Old failures count, as for a whole group. */
+async function pollMatchingJobs(group: ChosenGroup, filters: readonly string[], bus: RawBus): Promise<Progress> {
+  const { groups, name, listCommand } = group;
+  const findFirst = (limit: number, ...states: JobState[]) =>
+    groups.firstJobs(name, { states, filters, order: "oldest", limit });
+  const findUnfinished = async () => (await findFirst(1, "waiting", "running", "retrying")).map(describeJob).at(0);
+  const findOverdue = async () => {
+    const matches = compileFilters(filters);
+    const event = (await bus.later?.list())?.find(({ topic, time }) =>
+      matches(topic) && Date.parse(time) <= Date.now()
+    );
+    return event && `the delayed event ${toSingleLine(event.id)} is due`;
+  };
+  // A due event may become a job between the first two checks.
+  const unfinished = await findUnfinished() ?? await findOverdue() ?? await findUnfinished();
+  if (unfinished !== undefined) return unfinished;
+  const listed = await group.listJobs(RECENT_STATES, filters);
+  // A failure may have left the history. NATS has none.
+  const oldest = await findFirst(DEFAULT_JOB_HISTORY, "cancelled", "expired")
+    .catch((error) => hasCode(error, "unsupported") ? [] : Promise.reject(error));
+  const jobs = [...new Map([...oldest, ...listed].map((job) => [job.id, job])).values()];
+  const failed = jobs.filter(({ state, replacement }) => state !== "done" && replacement === undefined);
+  const restarted = failed.find(({ state }) => !hasEnded(state));
+  if (restarted !== undefined) return describeJob(restarted);
+  if (failed.length > 0) {
+    const others = failed.length > 1 ? `; ${failed.length - 1} more did not succeed: see ${listCommand}` : "";
+    logLine(COMMAND_NAME, `${formatFailure(failed[0])}${others}`);
+    return 1;
+  }
+  if (jobs.length > 0 || await hasHadJob(group, filters, bus)) return 0;
+  logLine(COMMAND_NAME, `cannot wait for ${quoteFilters(filters)}: no job of ${name} matches; check the filter`);
+  return 1;
+}
+
+/** Whether the last matching event has been a job. A mistyped filter must not look like a success. */
+async function hasHadJob({ groups, name }: ChosenGroup, filters: readonly string[], bus: RawBus): Promise<boolean> {
+  for await (const { id } of bus.subscribe(filters, { from: { last: 1 }, until: "now", onGap() {} })) {
+    // NATS rejects for a job that its group has finished.
+    return await groups.job(name, id).then(Boolean, (error) => hasCode(error, "unsupported") || Promise.reject(error));
+  }
+  return false;
+}
+
 /** The jobs that a user has named. */
 class AwaitedJobs {
   readonly #group: ChosenGroup;
@@ -140,7 +190,7 @@ class AwaitedJobs {
     const { groups, name } = this.#group;
     for (const id of this.#pending) {
       const job = await groups.job(name, id);
-      if (job !== undefined && !hasEnded(job.state)) return `the job ${toSingleLine(id)} is ${job.state}`;
+      if (job !== undefined && !hasEnded(job.state)) return describeJob(job);
       if (job?.replacement !== undefined) this.#pending.add(job.replacement);
       else if (job?.state !== "done") {
         logLine(COMMAND_NAME, job ? formatFailure(job) : await this.#explainMissingJob(id));
@@ -160,6 +210,10 @@ class AwaitedJobs {
   }
 }
 
-function formatFailure({ id, state, reason }: JobStatus): string {
-  return toSingleLine(`the job ${id} is ${state}${reason ? `: ${reason.split("\n", 1)[0]}` : ""}`);
+function describeJob({ id, state }: JobStatus): string {
+  return `the job ${toSingleLine(id)} is ${state}`;
+}
+
+function formatFailure(job: JobStatus): string {
+  return `${describeJob(job)}${job.reason ? `: ${toSingleLine(job.reason.split("\n", 1)[0])}` : ""}`;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { ACTION_FIELDS, OPTION_FIELDS } from "../../../core/work/fields.ts";
-import { type LeaseAction, MAX_OUTPUT_LENGTH } from "../../../core/work/job.ts";
+import { type LeaseAction, MAX_OUTPUT_LENGTH, MAX_RESULT_LENGTH } from "../../../core/work/job.ts";
 import {
   type Attempt,
   checkGroupName,
@@ -130,6 +130,7 @@ export const JOB_DETAILS = defineModel(
   {
     ...JOB.entries,
     headers: EVENT_FIELDS.headers,
+    result: describeOptional(v.unknown(), "The JSON value with which its worker has acknowledged it."),
     attempts: describe(createList(ATTEMPT), "Its last 25 attempts, the oldest first. NATS keeps none."),
   } satisfies Fields<JobDetails>,
 );
@@ -316,7 +317,11 @@ const NO_QUERY = GROUP_OPERATION.query;
 const DELAY_QUERY = v.pick(ACTION_QUERY, ["delay"]);
 const REASON = { description: "The reason as text, for the operator.", content: BINARY_CONTENT };
 const OUTPUT = { description: "The output to add, as text.", content: BINARY_CONTENT };
-const ACKNOWLEDGE = defineJobAction("done", "acknowledgeJob", "Acknowledge a job", NO_QUERY);
+const RESULT = {
+  description: `The result for the job's record: JSON, or other text, of at most ${MAX_RESULT_LENGTH} characters.`,
+  content: BINARY_CONTENT,
+};
+const ACKNOWLEDGE = defineJobAction("done", "acknowledgeJob", "Acknowledge a job", NO_QUERY, RESULT);
 
 /** `POST /work/GROUP/JOB/ACTION`. */
 export const JOB_ACTIONS = [
@@ -334,7 +339,8 @@ export const DELETE_JOB = {
   operationId: "deleteJob",
   method: "DELETE",
   path: "/work/:group/:job",
-  description: "The same as `POST /work/{group}/{job}/done`.",
+  description: "The same as `POST /work/{group}/{job}/done` without a result.",
+  body: undefined,
   errors: { ...ACKNOWLEDGE.errors, 405: "The token is the name of another path, such as `pause`." },
 } as const;
 
@@ -363,6 +369,7 @@ export const LIST_JOBS = {
       createList(createEnumParameter(JOB_STATES)),
       "By default, all but `done`, `cancelled` and `expired`.",
     ),
+    filter: describeOptional(createList(WORD), "Filters, one of which the topic of each job matches.", ["image.>"]),
     limit: describeOptional(createIntegerParameter("a number of jobs, at least 1", 1), "Maximum number of jobs.", 100),
     order: v.optional(describe(createEnumParameter(["oldest", "newest"]), "The event that comes first."), "oldest"),
     search: describeOptional(

@@ -4,9 +4,12 @@
  * @module
  */
 import { readLossyText } from "../../../core/event/charset.ts";
+import { type EventContent, readPayload } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
-import { checkFilter } from "../../../core/filter/filter.ts";
-import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
+import { checkFilter, compileFilters, toFilterList } from "../../../core/filter/filter.ts";
+import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
+import { RESULT } from "../../../core/work/fields.ts";
+import { type LeaseAction, MAX_RESULT_LENGTH, shortenReason } from "../../../core/work/job.ts";
 import {
   JOB_STATES,
   type JobDetails,
@@ -54,6 +57,8 @@ const JOBS_PER_TURN = 256;
 /** Maximum limit that a store applies itself, in one step. */
 const MAX_RANGE_JOBS = 1000;
 
+type RequestBody = EventContent & { readonly payload: Uint8Array };
+
 /** Answers the requests for the paths of work groups. */
 export class WorkRoutes {
   readonly #limits: BodyLimits;
@@ -94,7 +99,7 @@ export class WorkRoutes {
     for (const operation of [DELETE_JOB, ...JOB_ACTIONS]) {
       router.add(operation, async (context, input) => {
         const request = authorizeGroup(context, input);
-        const action = toLeaseAction(operation.action, input, await this.#readText(request));
+        const action = toLeaseAction(operation.action, input, await this.#readBody(request));
         return await this.#jobs.settle(request, input.params.job, action);
       });
     }
@@ -127,8 +132,10 @@ export class WorkRoutes {
     const { group, visitor } = context;
     const { state: requested = [], limit = Infinity, order, search } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
+    const filters = query.filter?.length ? toFilterList(query.filter.map(unescapeProgramFilter)) : undefined;
     let jobs: readonly Output<typeof JOB>[] = await this.#readJobs(context, {
       states: requested.length === 0 ? undefined : states,
+      filters,
       order,
       // The dashboard asks for previews by an empty search, which each job matches.
       limit: search ? Infinity : limit,
@@ -153,17 +160,19 @@ export class WorkRoutes {
   /** Returns enough jobs to fill the limit of a range with those that the client may read. */
   async #readJobs(context: GroupRequest, range: JobRange): Promise<readonly JobStatus[]> {
     const { group, visitor } = context;
-    const { states, order, limit } = range;
+    const { states, filters, order, limit } = range;
     const groups = requireGroups(context);
     const name = [group, ...states ?? []].join(" ");
     if (limit <= MAX_RANGE_JOBS) {
       const jobs = await this.#singleFlight.runShared(
-        `${name}/${order}/${limit}`,
+        JSON.stringify([name, filters, order, limit]),
         () => groups.firstJobs(group, range),
       );
       if (jobs.length < limit || jobs.every(({ topic }) => visitor.mayRead(topic))) return jobs;
     }
-    const jobs = await this.#singleFlight.runShared(name, () => groups.jobs(group, states));
+    const all = await this.#singleFlight.runShared(name, () => groups.jobs(group, states));
+    const matches = filters && compileFilters(filters);
+    const jobs = matches ? all.filter(({ topic }) => matches(topic)) : all;
     return order === "newest" ? jobs.toReversed() : jobs;
   }
 
@@ -210,14 +219,14 @@ export class WorkRoutes {
     });
   }
 
-  /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
-  async #readText({ request, visitor, group }: GroupRequest): Promise<string> {
+  /** Reads the body. That may take hours, in which the client may have lost the permission for the group. */
+  async #readBody({ request, visitor, group }: GroupRequest): Promise<RequestBody> {
     // Most answers have no body. For any other, the access to `body` would create a stream.
-    if (!request.headers.has("content-length") && request.body === null) return "";
-    const text = readLossyText(await readBody(request, visitor, this.#limits), toEventHeaders(request.headers));
+    if (!request.headers.has("content-length") && request.body === null) return { payload: new Uint8Array() };
+    const payload = await readBody(request, visitor, this.#limits);
     await visitor.refresh();
     visitor.checkWork(group);
-    return text;
+    return { payload, headers: toEventHeaders(request.headers) };
   }
 
   async #changeJobs(
@@ -226,8 +235,8 @@ export class WorkRoutes {
     { restart, deadOnly }: { readonly restart: boolean; readonly deadOnly: boolean },
   ): Promise<Response> {
     const { group, visitor } = context;
-    const text = await this.#readText(context);
-    const lines = text.trim().split("\n", MAX_IDS + 1);
+    const { payload, headers } = await this.#readBody(context);
+    const lines = readLossyText(payload, headers).trim().split("\n", MAX_IDS + 1);
     if (lines.length > MAX_IDS) {
       throw new HttpError(
         413,
@@ -267,7 +276,7 @@ function authorizeGroup(context: RequestContext, { params: { group } }: { params
 
 /**
  * Looks a job up for its publisher, if that may not work in the group. It omits all text of the workers: their
- * names, output and errors. No error shows whether the group exists.
+ * names, output, results and errors. No error shows whether the group exists.
  */
 async function findOwnJob({ visitor, bus }: RequestContext, { params: { group }, query }: Input<typeof GET_JOB>) {
   if (visitor.mayWork(group)) return undefined;
@@ -280,14 +289,25 @@ async function findOwnJob({ visitor, bus }: RequestContext, { params: { group },
     output: "",
     skipped: 0,
   }));
-  return { ...job, worker: undefined, reason: undefined, attempts };
+  return { ...job, worker: undefined, reason: undefined, result: undefined, attempts };
 }
 
-/** Combines the parameters of an action with its body, which is the output or the reason of an answer. */
-function toLeaseAction(type: LeaseAction["type"], { query }: Input<typeof DELETE_JOB>, body: string): LeaseAction {
-  if (type === "log") return { type, text: body, skipped: query.skipped ?? 0 };
+/** Combines the parameters of an action with its body, which is the output, the result or the reason of an answer. */
+function toLeaseAction(type: LeaseAction["type"], { query }: Input<typeof DELETE_JOB>, body: RequestBody): LeaseAction {
+  if (type === "done") return { type, result: body.payload.length === 0 ? undefined : toResult(body) };
   if (type === "extend") return { type, leaseMs: query.lease };
-  return { type, delayMs: query.delay, reason: shortenReason(body.trimEnd() || undefined) };
+  const text = readLossyText(body.payload, body.headers);
+  if (type === "log") return { type, text, skipped: query.skipped ?? 0 };
+  return { type, delayMs: query.delay, reason: shortenReason(text.trimEnd() || undefined) };
+}
+
+/** Returns a body as JSON, by the rule for the payload of an event. */
+function toResult({ payload, headers }: RequestBody): string {
+  const readable = readPayload(payload, headers);
+  const result = readable && RESULT.parse(readable.json ? readable.text : JSON.stringify(readable.text));
+  if (result !== undefined) return result;
+  const [status, problem] = readable ? [413, `has more than ${MAX_RESULT_LENGTH} characters`] : [400, "is not text"];
+  throw new HttpError(status, `cannot acknowledge the job: its result ${problem}; store it, and send its location`);
 }
 
 async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "delete"): Promise<Response> {

@@ -132,3 +132,17 @@ for (const isForgotten of [false, true]) {
     }
   });
 }
+
+Deno.test("the erasure of a job removes its result", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  await using bus = new SqliteBus(path);
+  await using jobs = bus.work("g");
+  const { id } = await bus.publish("secret", "");
+  await (await takeJob(jobs)).perform({ type: "done", result: `"Ann's address"` });
+  assert.equal((await bus.groups.job("g", id))?.result, "Ann's address");
+  await pruneDatabase(path, { rules: [{ filter: "secret", keep: 0 }] });
+  for (const file of [path, `${path}-wal`]) {
+    assert.equal(new Deno.Command("grep", { args: ["-q", "Ann's address", file] }).outputSync().code, 1);
+  }
+});

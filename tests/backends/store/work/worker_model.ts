@@ -1,7 +1,7 @@
 /**
  * Workers with batches against a model: random events, ends of calls, actions of an operator, kills and steps of the
  * clock. The model checks each call of a handler, what an operator sees, and what a drain and a wait report.
- * `job_model_test.ts` has the attempts and the leases of single jobs.
+ * `job_model_test.ts` has the attempts and the leases of single jobs, and `persistent_model_test.ts` the processes.
  */
 import assert from "node:assert/strict";
 import { HubBus, type Jobs, openRawBus, type RawBus, type RawJob } from "../../../../lib/backends/mod.ts";
@@ -266,7 +266,12 @@ class Model implements AsyncDisposable {
   /** Runs one poll of `ollie jobs wait`, and checks its exit status, unless that is a timeout. */
   async #wait(): Promise<number> {
     const group = new ChosenGroup(this.#groups, "g", "BUS");
-    const status = await waitForJobs(() => Promise.resolve(group), { ids: [], timeoutMs: 0, later: undefined });
+    const status = await waitForJobs(() => Promise.resolve(group), {
+      ids: [],
+      filters: this.#jobs.some(({ due }) => due === 0) ? this.pick([[], ["n.>"]]) : [],
+      timeoutMs: 0,
+      bus: this.#bus,
+    });
     if (status !== 124) assert.equal(status, Number(await this.#checkEnded() > 0));
     return status;
   }

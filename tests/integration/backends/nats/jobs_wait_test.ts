@@ -3,7 +3,13 @@ import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { checkDiscardedJobs, checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
+import {
+  checkDiscardedJobs,
+  checkFilteredWait,
+  checkGroupWait,
+  checkJobFilters,
+  runAction,
+} from "../../../cli/commands/jobs_wait.ts";
 import { until } from "../../../support/deadline.ts";
 import { awaitReady } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -22,6 +28,11 @@ Deno.test("on NATS, ollie jobs wait fails for a cancelled or expired job until a
 Deno.test("on NATS, ollie jobs -e narrows the jobs of an action", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await checkJobFilters(server.url());
+});
+
+Deno.test("on NATS, ollie jobs wait -e ends with its own jobs", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await checkFilteredWait(server.url());
 });
 
 Deno.test("on NATS, ollie jobs wait refuses an id, also through a hub", async () => {

@@ -411,3 +411,17 @@ Deno.test("the metrics count the jobs of each group", async () => {
   assert(Number(age) > 0 && Number(age) < 300, `the oldest is ${age} s old`);
   assert.match(text, /^# TYPE ollie_group_done_total counter$/m);
 });
+
+Deno.test("the body of /done is the job's result, or is refused", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "a", "b", "c");
+  const done = async (body: string, job?: string) =>
+    (await hub.ask("POST", `/g/${job ?? await hub.take()}/done`, { body })).status;
+  assert.deepEqual([await done('{"n": 12345678901234567890}'), await done("all passed")], [204, 204]);
+  const job = await hub.take();
+  assert.deepEqual([await done("x".repeat(70_000), job), await done("", job)], [413, 204]);
+  await using client = new HubBus(hub.url);
+  const jobs = await client.groups.jobs("g", ["done"]);
+  const results = await Promise.all(jobs.map(async ({ id }) => (await client.groups.job("g", id))?.result));
+  assert.equal(JSON.stringify(results), '[{"n":12345678901234567890},"all passed",null]');
+});

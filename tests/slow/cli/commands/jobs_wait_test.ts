@@ -2,8 +2,14 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
-import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { checkDiscardedJobs, checkGroupWait, checkJobFilters, runAction } from "../../../cli/commands/jobs_wait.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import {
+  checkDiscardedJobs,
+  checkFilteredWait,
+  checkGroupWait,
+  checkJobFilters,
+  runAction,
+} from "../../../cli/commands/jobs_wait.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
 import { awaitReady, takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -25,6 +31,34 @@ function testEachBus(name: string, check: (address: string) => Promise<void>): v
 
 testEachBus("ollie jobs wait reports whether all jobs of a group have succeeded", checkGroupWait);
 testEachBus("ollie jobs -e narrows the jobs of an action", checkJobFilters);
+testEachBus("ollie jobs wait -e ends with its own jobs", checkFilteredWait);
+
+testEachBus("ollie jobs wait -e knows how the jobs have ended that have left the history", async (address) => {
+  await using bus = await openRawBus(address);
+  await using jobs = await awaitReady(bus.work("g", "run.*", { history: 0 }));
+  await bus.publish("run.1", "");
+  await (await takeJob(jobs)).ack();
+  await jobs.return();
+  await runAction("cancel", address, (await bus.publish("run.2", "")).id);
+  assert.equal((await runAction("wait", address, "-e", "run.1")).code, 0);
+  assert.match((await runAction("wait", address, "-e", "run.*")).stderr, /is cancelled\n$/);
+});
+
+Deno.test("a publisher's token waits for and shows its own job, without the worker's texts", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("ann-t0ken ann pub=row\n") });
+  const address = hub.url.replace("http://", "ws://:ann-t0ken@");
+  await using ann = await openRawBus(address);
+  const [own, other] = [await ann.publish("row", ""), await bus.publish("row", "")];
+  await using jobs = await awaitReady(bus.work("g", "row"));
+  assert.equal((await runAction("wait", address, "-W", "50ms", own.id)).code, 124);
+  await (await takeJob(jobs)).perform({ type: "done", result: '"a secret"' });
+  assert.equal((await runAction("wait", address, own.id)).code, 0);
+  const { code, stdout } = await runAction("show", address, own.id);
+  assert(code === 0 && /state +done\n/.test(stdout) && !stdout.includes("secret"), stdout);
+  assert.match((await runAction("wait", address, other.id)).stderr, /may not/);
+});
 
 testEachBus("ollie jobs wait reports only on the jobs whose ids it has", async (address) => {
   await using bus = await openRawBus(address);
@@ -166,7 +200,7 @@ Deno.test("ollie jobs wait outlasts an outage of the hub", async () => {
 Deno.test("ollie jobs refuses an option that its action would ignore", async () => {
   for (
     const [action, ...args] of [
-      ["wait", "-e", "a"],
+      ["wait", "-e", "a", "ID"],
       ["wait", "--state", "dead"],
       ["show", "-e", "a"],
       ["delete", "-e", "a"],
