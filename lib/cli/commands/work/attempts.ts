@@ -15,8 +15,12 @@
  * For a batch, the worker takes the lock of each job. The command inherits only the first one, since thousands of
  * descriptors would break many programs. `OLLIE_LOCK` has a short tag for each further job.
  *
+ * A persistent command starts before its jobs, so only the worker has their locks. In their place, the command inherits
+ * a pipe, through which the kernel kills it with the worker.
+ *
  * @module
  */
+import { generateIdentity } from "../../../core/bus/identity.ts";
 import { computeBackoffMs, sleep } from "../../../platform/async/timers.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
@@ -32,7 +36,7 @@ import {
 } from "./system.ts";
 
 /** Time that a process has to exit after SIGTERM, in milliseconds. Then it gets SIGKILL. */
-const SIGTERM_GRACE_MS = 5000;
+export const SIGTERM_GRACE_MS = 5000;
 
 /** Maximum time to end the processes of an attempt, in milliseconds. One of another user cannot be ended at all. */
 export const TERMINATION_TIMEOUT_MS = SIGTERM_GRACE_MS + 1000;
@@ -105,14 +109,14 @@ export interface Attempt extends Disposable {
   /**
    * Starts the command.
    *
-   * @param input the command's standard input, complete before it starts
+   * @param input the command's standard input: all of its bytes, or a pipe
    * @param outputs the descriptors for standard output and standard error
    * @throws {CommandError} If the command cannot be started.
    */
   start(
     command: readonly string[],
     environment: readonly EnvironmentEntry[],
-    input: Uint8Array,
+    input: Uint8Array | Descriptor,
     outputs: Descriptor[],
   ): ChildProcess;
   /** Ends the command and all processes that it has started: with SIGTERM, and after five seconds with SIGKILL. */
@@ -175,6 +179,25 @@ export class Attempts implements AsyncDisposable {
     return this.#createAttempt(keys, locks.at(0), resources.move());
   }
 
+  /**
+   * Begins the life of a persistent command.
+   *
+   * @throws {SystemError} If there are too many open files.
+   */
+  beginPersistent(): Attempt {
+    const resources = new DisposableStack();
+    const [lifeline] = openPipe().map((end) => resources.use(end));
+    const attempt = this.#createAttempt([generateIdentity()], lifeline, resources);
+    return {
+      ...attempt,
+      start(...parameters) {
+        const child = attempt.start(...parameters);
+        lifeline.killGroupAtEnd(child.pid);
+        return child;
+      },
+    };
+  }
+
   #createAttempt(
     [key, ...others]: readonly string[],
     lock: Descriptor | undefined,
@@ -182,18 +205,19 @@ export class Attempts implements AsyncDisposable {
   ): Attempt {
     // The id of this process keeps its watchdog from killing a later attempt.
     const label = `${toLockName(key)}-${Deno.pid}-`;
-    const variable = toCString(`OLLIE_LOCK=${label}${others.map(toTag).join("")}`);
     const addKillTarget = (target: string) => {
       this.#killTargets.add(target);
       resources.defer(() => this.#killTargets.delete(target));
       this.#writeKillTargets();
     };
-    resources.defer(() => this.#writeKillTargets());
     let processGroup: number | undefined;
     return {
       start: (command, environment, input, [stdout, stderr]) => {
-        using payload = openAnonymousFile(label, input);
-        const descriptors = { 0: payload, 1: stdout, 2: stderr, [LOCK_FD]: lock, [PAYLOAD_FD]: payload };
+        using payload = openAnonymousFile(label, input instanceof Descriptor ? new Uint8Array() : input);
+        const stdin = input instanceof Descriptor ? input : payload;
+        const descriptors = { 0: stdin, 1: stdout, 2: stderr, [LOCK_FD]: lock, [PAYLOAD_FD]: payload };
+        const variable = toCString(`OLLIE_LOCK=${label}${others.map(toTag).join("")}`);
+        resources.defer(() => this.#writeKillTargets());
         addKillTarget(label);
         const child = this.#children.start(command, [...environment, variable], descriptors);
         processGroup = child.pid;

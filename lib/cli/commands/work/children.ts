@@ -21,6 +21,7 @@ import {
 
 const WNOHANG = 1;
 const POLLIN = 1;
+const POLLOUT = 4;
 
 /** Names of the signals that have the same numbers on Linux and macOS. */
 const SIGNAL_NAMES: Readonly<Record<number, Deno.Signal | undefined>> = {
@@ -58,8 +59,8 @@ export interface ChildProcess {
 export class ChildProcesses implements Disposable {
   readonly #running = new Map<number, (status: ExitStatus) => void>();
   readonly #sigchldListener = onSignal("SIGCHLD", () => this.#reap());
-  /** Callbacks that wait for a pipe to become readable, by descriptor. */
-  readonly #readWaiters = new Map<number, () => void>();
+  /** The waits for a pipe to become readable or writable, by descriptor. */
+  readonly #waiters = new Map<number, { readonly event: number; resolve(): void }>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
   readonly #wakePipe = openPipe();
   /** Opened before the sandboxed thread starts, which could move the whole process into its bus with `Deno.chdir`. */
@@ -132,7 +133,7 @@ export class ChildProcesses implements Disposable {
   async read(reader: Descriptor, onChunk: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {
     using _ = reader;
     for (;;) {
-      await this.#waitUntilReadable(reader);
+      await this.#waitFor(reader, POLLIN);
       const count = this.#readSync(reader);
       if (count <= 0) return;
       await onChunk(this.#buffer.slice(0, count));
@@ -143,9 +144,14 @@ export class ChildProcesses implements Disposable {
     return Number(libc().read(number, this.#buffer, BigInt(this.#buffer.length)));
   }
 
-  #waitUntilReadable({ number }: Descriptor): Promise<void> {
+  /** Waits until a pipe has room, or its last reader has closed it. */
+  waitUntilWritable(writer: Descriptor): Promise<void> {
+    return this.#waitFor(writer, POLLOUT);
+  }
+
+  #waitFor({ number }: Descriptor, event: number): Promise<void> {
     return new Promise((resolve) => {
-      this.#readWaiters.set(number, resolve);
+      this.#waiters.set(number, { event, resolve });
       if (this.#isPolling) libc().write(this.#wakePipe[1].number, this.#buffer, 1n);
       else this.#poll();
     });
@@ -155,15 +161,15 @@ export class ChildProcesses implements Disposable {
   async #poll(): Promise<void> {
     this.#isPolling = true;
     const [wake] = this.#wakePipe;
-    while (this.#readWaiters.size > 0) {
-      const fds = [wake.number, ...this.#readWaiters.keys()];
+    while (this.#waiters.size > 0) {
+      const fds = [wake.number, ...this.#waiters.keys()];
       // A `struct pollfd` has the descriptor, 16 bits of requested events, and 16 bits of returned ones.
-      const pollFds = Int32Array.from(fds.flatMap((number) => [number, POLLIN]));
+      const pollFds = Int32Array.from(fds.flatMap((number) => [number, this.#waiters.get(number)?.event ?? POLLIN]));
       await libc().poll(pollFds, fds.length, -1);
-      for (const number of fds.filter((_, i) => pollFds[2 * i + 1] !== POLLIN)) {
+      for (const number of fds.filter((_, i) => pollFds[2 * i + 1] >>> 16 !== 0)) {
         if (number === wake.number) this.#readSync(wake);
-        this.#readWaiters.get(number)?.();
-        this.#readWaiters.delete(number);
+        this.#waiters.get(number)?.resolve();
+        this.#waiters.delete(number);
       }
     }
     this.#isPolling = false;

@@ -46,12 +46,17 @@ function toAbsolutePath(path: string): string {
   return path.startsWith("/") ? path : `${Deno.cwd()}/${path}`.replace(/\/\.(?=\/|$)/g, "") || "/";
 }
 
+/** Returns the environment of a persistent command. */
+export function buildGroupEnvironment(shared: readonly EnvironmentEntry[], group: string): EnvironmentEntry[] {
+  return [...shared, toCString(`OLLIE_GROUP=${group}`)];
+}
+
 /** Returns the environment of a batch's command, which finds the other fields of its jobs in its input. */
 export function buildBatchEnvironment(
   shared: readonly EnvironmentEntry[],
   { attempt, group }: RawJob,
 ): EnvironmentEntry[] {
-  return [...shared, toCString(`OLLIE_ATTEMPT=${attempt}`), toCString(`OLLIE_GROUP=${group}`)];
+  return [...buildGroupEnvironment(shared, group), toCString(`OLLIE_ATTEMPT=${attempt}`)];
 }
 
 /** Returns the environment of one job's command: the shared variables and those of the job. */

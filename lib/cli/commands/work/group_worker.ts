@@ -6,8 +6,16 @@
 import { type JobAction, RawJob } from "../../../core/work/job.ts";
 import type { JobResult } from "../../../core/work/job_worker.ts";
 import { CommandError } from "../../errors.ts";
-import type { ReceivedJob, StartWorkerMessage, WorkerExit, WorkerMessage, WorkerReport } from "./bus_thread.ts";
+import type {
+  ReceivedJob,
+  ResultDetails,
+  StartWorkerMessage,
+  WorkerExit,
+  WorkerMessage,
+  WorkerReport,
+} from "./bus_thread.ts";
 import type { Handler } from "./handler.ts";
+import { createPortQueue } from "./port_queue.ts";
 
 /** Options of {@linkcode runWorker}. */
 export interface WorkerOptions {
@@ -30,25 +38,39 @@ export interface WorkerOptions {
  * @throws {CommandError} If the worker cannot continue.
  */
 export async function runWorker(
-  { group, filters, concurrency, batch, options, drains, sendsReplies }: Handler,
+  { group, filters, concurrency, isPersistent, batch, options, drains, sendsReplies }: Handler,
   { thread, stopped, cancelled, onReady, handle }: WorkerOptions,
 ): Promise<number | undefined> {
   const { port1: port, port2 } = new MessageChannel();
-  const send = (message: WorkerMessage) => port.postMessage(message);
+  const send = createPortQueue<WorkerMessage>(port, isPersistent && batch !== undefined);
   const running = new Map<string, { readonly stop: AbortController; readonly answered: Promise<void> }>();
+  /** The held jobs that have asked to start, by name. */
+  const starting = new Map<string, (mayStart: boolean) => void>();
   let failure: unknown;
+
+  async function extendJob(name: string, held: boolean | undefined): Promise<void> {
+    send({ name, action: { type: "extend", held } });
+    if (held !== false) return;
+    const mayStart = await new Promise<boolean>((resolve) => starting.set(name, resolve));
+    starting.delete(name);
+    if (!mayStart) throw new CommandError("cannot start the job: its group has taken it back");
+  }
 
   async function answerJob(received: ReceivedJob, signal: AbortSignal): Promise<void> {
     const { name, keys, attempt, isRedelivered, event } = received;
     let result: JobResult = { answer: { type: "release" } };
-    const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
+    const sendAction = (action: JobAction, details?: ResultDetails) =>
+      Promise.resolve(send({ name, action, ...details }));
     const job = new RawJob(event, {
       group,
       attempt,
       isRedelivered,
       signal,
-      answer: (answer) => sendAction(answer, result.value),
-      extend: () => sendAction({ type: "extend" }),
+      answer: (answer) => {
+        const { answer: _, ...details } = result;
+        return sendAction(answer, details);
+      },
+      extend: (held) => extendJob(name, held),
       log: (output) => sendAction({ type: "log", ...output }),
     });
     try {
@@ -64,15 +86,17 @@ export async function runWorker(
   }
 
   const ended = new Promise<WorkerExit>((resolve) => {
-    port.onmessage = ({ data }: MessageEvent<WorkerReport>) => {
+    const receive = (data: WorkerReport) => {
       if (data.type === "ready") return onReady();
       if (data.type === "ended") return resolve(data);
       if (data.type === "aborted") return running.get(data.name)?.stop.abort();
+      if (data.type === "start") return starting.get(data.name)?.(data.isAllowed);
       const stop = new AbortController();
       running.set(data.name, { stop, answered: answerJob(data, stop.signal) });
     };
+    port.onmessage = ({ data }: MessageEvent<WorkerReport[]>) => data.forEach(receive);
   });
-  const settings = { group, filters, concurrency, batch, options, drains, sendsReplies };
+  const settings = { group, filters, concurrency, isPersistent, batch, options, drains, sendsReplies };
   const startedAt = Math.floor(performance.timeOrigin);
   thread.postMessage({ settings, startedAt, port: port2 } satisfies StartWorkerMessage, [port2]);
   const listeners = new AbortController();

@@ -13,6 +13,9 @@ import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
 import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
 import { parseStartTime } from "../../options/time.ts";
+import type { Attempts } from "./attempts.ts";
+import type { ChildProcesses } from "./children.ts";
+import type { EnvironmentEntry } from "./system.ts";
 
 /** Highest exit status of a command. */
 const MAX_EXIT_STATUS = 255;
@@ -27,7 +30,8 @@ export const HANDLER_OPTIONS = {
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
   new: { short: "n", help: "skip the stored events, if the group is new" },
   since: { value: "TIME", help: "skip the stored events before TIME, such as 2h (ago) or 08:00, if the group is new" },
-  reply: { help: "answer requests with the output of the command" },
+  persistent: { help: "start the command once, and send it a line of JSON for each job; it answers each with a line" },
+  reply: { help: "answer requests with the output of the command, or with the result of a persistent one" },
   batch: { value: "N", help: "run one command for up to N jobs, each a line of JSON as from ollie sub --json" },
   "batch-wait": { value: "DURATION", help: "start a batch that is not full after DURATION (default: 1s)" },
 
@@ -74,7 +78,9 @@ export interface Handler {
   readonly filters: readonly string[] | undefined;
   /** Maximum number of commands at a time. */
   readonly concurrency: number;
-  /** The limits of a batch; `undefined` if each job has a command of its own. */
+  /** Whether each command handles one job after another. */
+  readonly isPersistent: boolean;
+  /** The limits of a batch, or of the jobs that a persistent command has at once; `undefined` for single jobs. */
   readonly batch: BatchLimits | undefined;
   /** Options of the worker. */
   readonly options: Omit<RawWorkOptions, "signal">;
@@ -82,12 +88,24 @@ export interface Handler {
   readonly drains?: boolean;
   /** The program and its arguments. */
   readonly command: readonly string[];
+  /** Changes with the file of a persistent command, whose processes would go on running the old code. */
+  readonly fileVersion?: string;
   /** Maximum time that the command may take, in milliseconds. */
   readonly timeoutMs: number | undefined;
   /** Exit statuses after which a job is dead. */
   readonly deadOn: readonly number[];
   /** Whether the output of the command answers a request. */
   readonly sendsReplies: boolean;
+}
+
+/** The parts that all handlers of this process share. */
+export interface HandlerContext {
+  readonly children: ChildProcesses;
+  readonly attempts: Attempts;
+  /** The variables that all commands have. */
+  readonly environment: readonly EnvironmentEntry[];
+  /** Aborted when the worker gets SIGINT or SIGTERM. */
+  readonly stopped: AbortSignal;
 }
 
 /**
@@ -124,6 +142,7 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     group,
     filters: event.length === 0 ? undefined : parseFilters(event),
     concurrency,
+    isPersistent: values.persistent,
     batch,
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),
@@ -147,12 +166,19 @@ function parseStart({ new: isNew, since }: OptionValues<typeof HANDLER_OPTIONS>)
 }
 
 function parseBatchLimits(values: OptionValues<typeof HANDLER_OPTIONS>): BatchLimits | undefined {
-  const { batch, "batch-wait": wait, reply } = values;
+  const { batch, "batch-wait": wait, reply, persistent } = values;
+  if (persistent && wait !== undefined) {
+    throw new UsageError(
+      "--batch-wait and --persistent do not go together: a persistent command gets each job at once",
+    );
+  }
   if (batch === undefined) {
     if (wait !== undefined) throw new UsageError("--batch-wait needs --batch N");
     return undefined;
   }
-  if (reply) throw new UsageError("--batch and --reply do not go together: each request needs its own answer");
+  if (reply && !persistent) {
+    throw new UsageError("--batch and --reply do not go together: each request needs its own answer; add --persistent");
+  }
   return {
     size: parseCount(batch, "--batch"),
     waitMs: wait === undefined ? undefined : parseDuration(wait, "--batch-wait"),

@@ -198,7 +198,7 @@ function listHandlerFiles(directory: string): string[] {
  * Reads the options of a handler. Returns `undefined` for another file, since notes and data may be beside handlers.
  */
 function readHandlerFile(path: string): Handler | undefined {
-  const { isSymlink, isFile, mode } = Deno.lstatSync(path);
+  const { isSymlink, isFile, mode, ino, size, mtime } = Deno.lstatSync(path);
   const isExecutable = ((mode ?? 0) & EXECUTABLE) !== 0;
   if (BACKUP_NAME.test(path.slice(path.lastIndexOf("/") + 1))) {
     // A real handler may have such a name, as `order.old` does.
@@ -220,7 +220,8 @@ function readHandlerFile(path: string): Handler | undefined {
   }
   const { values, operands } = parseArgs(HANDLER_OPTIONS, options.flatMap(splitOptionLine));
   checkOperands(operands, 0);
-  return parseHandler(values, [path]);
+  const handler = parseHandler(values, [path]);
+  return handler.isPersistent ? { ...handler, fileVersion: `${ino} ${size} ${mtime?.getTime()}` } : handler;
 }
 
 function readHead(path: string): Head {

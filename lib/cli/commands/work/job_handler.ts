@@ -10,6 +10,8 @@
  *
  * The first two rows apply to all jobs of a batch. After the others, the worker splits it.
  *
+ * A persistent command answers with a line. The table applies if it exits during a job, but 0 is then a failure.
+ *
  * The wait before the next attempt is the backoff, unless the command names one (`delay_file.ts`).
  *
  * A service manager or a shutdown may send SIGTERM to the commands together with their worker. So while the worker is
@@ -17,8 +19,10 @@
  *
  * @module
  */
+import { REPLY_TO } from "../../../core/bus/request.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
+import { RESULT } from "../../../core/work/fields.ts";
 import type { JobOutcome, RawJob } from "../../../core/work/job.ts";
 import type { JobResult } from "../../../core/work/job_worker.ts";
 import { computeJobBackoffMs } from "../../../core/work/work.ts";
@@ -33,13 +37,15 @@ import { parseDuration } from "../../../platform/time/duration.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import { toSignalStatus } from "../../signals.ts";
-import type { Attempts, EarlierAttempt } from "./attempts.ts";
-import type { ChildProcesses, ExitStatus } from "./children.ts";
+import type { EarlierAttempt } from "./attempts.ts";
+import type { ExitStatus } from "./children.ts";
 import { createDelayPath, takeDelayText } from "./delay_file.ts";
 import { buildBatchEnvironment, buildJobEnvironment } from "./environment.ts";
-import type { Handler } from "./handler.ts";
+import type { Handler, HandlerContext } from "./handler.ts";
+import type { CommandAnswer } from "./persistent/answer_line.ts";
+import { ProcessPool } from "./persistent/pool.ts";
 import { type CommandResult, runCommand } from "./run_command.ts";
-import { type EnvironmentEntry, SystemError } from "./system.ts";
+import { SystemError } from "./system.ts";
 
 /** Exit status of a command that may succeed later, from `sysexits.h`. */
 const EX_TEMPFAIL = 75;
@@ -53,27 +59,25 @@ const START_RETRY_DELAY_MS = 1000;
 /** Maximum number of jobs whose temporary failures are counted. */
 const MAX_TRACKED_JOBS = 10_000;
 
-/** The parts that all handlers of this process share. */
-export interface HandlerContext {
-  readonly children: ChildProcesses;
-  readonly attempts: Attempts;
-  /** The variables that all commands have. */
-  readonly environment: readonly EnvironmentEntry[];
-  /** Aborted when the worker gets SIGINT or SIGTERM. */
-  readonly stopped: AbortSignal;
-}
-
 /** Handles jobs by one command. */
-export class JobHandler {
+export class JobHandler implements AsyncDisposable {
   readonly #handlerConfig: Handler;
   readonly #context: HandlerContext;
   /** Number of temporary failures in a row, by event. The group does not count them. */
   readonly #temporaryFailures = new BoundedMap<string, number>(MAX_TRACKED_JOBS);
   readonly #warn = throttleLog((message) => logLine("ollie work", message));
+  readonly #pool: ProcessPool | undefined;
 
-  constructor(handler: Handler, context: HandlerContext) {
+  /** @param stopped aborted when this handler gets no more jobs */
+  constructor(handler: Handler, context: HandlerContext, stopped: AbortSignal) {
     this.#handlerConfig = handler;
     this.#context = context;
+    this.#pool = handler.isPersistent ? new ProcessPool(handler, context, stopped) : undefined;
+  }
+
+  /** Ends the processes of a persistent command. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#pool?.[Symbol.asyncDispose]();
   }
 
   /**
@@ -85,9 +89,9 @@ export class JobHandler {
    */
   async handle(job: RawJob, keys: readonly string[]): Promise<JobResult> {
     const jobCount = keys.length;
-    const { command: [program], options } = this.#handlerConfig;
+    const { command: [program] } = this.#handlerConfig;
     const log = (outcome: string) => this.#log(job, jobCount, outcome);
-    const delayPath = createDelayPath();
+    const delayPath = this.#pool === undefined ? createDelayPath() : "";
     // The commands of other jobs may have taken all file descriptors. Each has two, and its locks.
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, keys, delayPath), () => {
       this.#warn(
@@ -100,7 +104,7 @@ export class JobHandler {
       if (!(error instanceof SystemError)) throw error;
       return new CommandError(`cannot run ${program}: ${errorReason(error)}`, { cause: error });
     });
-    const delayText = takeDelayText(delayPath);
+    const delayText = delayPath && takeDelayText(delayPath);
     if (result instanceof CommandError) {
       if (!this.#context.children.hasStarted(program)) throw result;
       return { answer: await this.#releaseUnstarted(result.message) };
@@ -108,23 +112,44 @@ export class JobHandler {
     // It takes seconds to end a process, in which an operator may pause the group. So the job is claimed again.
     if (result === "ended") return { answer: { type: "release", reason: "ended the processes of an earlier attempt" } };
     if (result === "running") return { answer: this.#postpone(job, jobCount, log) };
+    if (result !== undefined && "outcome" in result) {
+      const outcome = applyDelay(this.#checkResult(job, result), result.delayText ?? "", 'as "delay"', log);
+      const value = this.#handlerConfig.sendsReplies ? result.result : undefined;
+      return { ...this.#conclude(job, jobCount, outcome, value), restMs: result.restMs };
+    }
     if (result?.endedBy === "abort") {
       log(
         `was stopped: ${jobCount > 1 ? "a" : "the"} job was cancelled or restarted, or this worker has lost its lease`,
       );
     }
     if (result === undefined || result.endedBy === "abort") return { answer: { type: "release" } };
-    const answer = applyDelay(this.#toOutcome(job, result), delayText, log);
+    const answer = applyDelay(this.#toOutcome(job, result), delayText, "to $OLLIE_DELAY_FILE", log);
     if (answer.type === "retry" && result.endedBy === undefined && await this.#isStopping(result.status)) {
       log(`does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
       return { answer: { ...answer, type: "release" } };
     }
+    // The standard error of a persistent command may quote the job of another requester.
+    const publicReason = this.#pool && answer.type !== "done" ? answer.reason?.split("\n")[0] : undefined;
+    return { ...this.#conclude(job, jobCount, answer, result.output), publicReason };
+  }
+
+  /** Logs a failure, and returns the result of an attempt. `value` is for a requester. */
+  #conclude(job: RawJob, jobCount: number, answer: JobOutcome, value: unknown): JobResult {
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
-    if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
-    const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
-    const [summary] = (answer.reason ?? "").split("\n");
-    log(`failed: ${summary}${jobCount > 1 ? "; its halves run next" : isDead ? "; the job is dead" : ""}`);
+    if (answer.type === "done" || answer.type === "release") return { answer, value };
+    const isDead = answer.type === "fail" ||
+      computeJobBackoffMs(job.attempt, this.#handlerConfig.options) === undefined;
+    const [summary] = (answer.reason ?? "no reason given").split("\n");
+    const next = jobCount > 1 ? "; its halves run next" : isDead ? "; the job is dead" : "";
+    this.#log(job, jobCount, `failed: ${summary}${next}`);
     return { answer };
+  }
+
+  /** Refuses a result that neither the job's record nor a reply would keep. */
+  #checkResult({ headers = {} }: RawJob, { outcome, result }: CommandAnswer): JobOutcome {
+    const isUnrecorded = outcome.type === "done" && outcome.result !== result;
+    if (!isUnrecorded || (this.#handlerConfig.sendsReplies && REPLY_TO in headers)) return outcome;
+    return { type: "fail", reason: `its result is not ${RESULT.expected}; store it, and answer with its location` };
   }
 
   /** Runs the command for a job, unless it meets an earlier attempt. Returns `undefined` if the job is aborted before. */
@@ -132,15 +157,17 @@ export class JobHandler {
     job: RawJob,
     keys: readonly string[],
     delayPath: string,
-  ): Promise<CommandResult | EarlierAttempt | undefined> {
+  ): Promise<CommandResult | CommandAnswer | EarlierAttempt | undefined> {
     const { command, timeoutMs, sendsReplies, batch } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
-    const begun = await attempts.begin(keys, job.isRedelivered, signal);
+    // A persistent command cannot outlive its locks, and a search would cost as much as a hundred of its jobs.
+    const begun = await attempts.begin(keys, job.isRedelivered && this.#pool === undefined, signal);
     if (typeof begun === "string") return signal.aborted ? undefined : begun;
     using attempt = begun;
     if (signal.aborted) return undefined;
+    if (this.#pool !== undefined) return await this.#pool.run(job);
     const environment = (batch ? buildBatchEnvironment : buildJobEnvironment)(this.#context.environment, job);
     environment.push(toCString(`OLLIE_DELAY_FILE=${delayPath}`));
     const log = (text: string) => job.log(text);
@@ -178,11 +205,13 @@ export class JobHandler {
       const cause = blockedStream === undefined ? "" : `, and no program reads the worker's ${blockedStream}`;
       return { type: "retry", ...withStderr(`it took more than ${timeoutMs / 1000} s${cause}`) };
     }
+    if (endedBy === "long line") return { type: "retry", ...withStderr("it has printed a line of more than 20 MiB") };
     if (status.signal !== undefined) return { type: "retry", ...withStderr(`it was ended by ${status.signal}`) };
     const exited = withStderr(`exit status ${status.code}`);
     if (status.code === EX_TEMPFAIL) return { type: "release", delayMs: this.#nextDelay(id), ...exited };
     if (deadOn.includes(status.code)) return { type: "fail", ...exited };
     if (status.code !== 0) return { type: "retry", ...exited };
+    if (this.#pool !== undefined) return { type: "retry", ...withStderr("it has exited without an answer") };
     if (sendsReplies && output.length > MAX_PAYLOAD_BYTES) {
       return { type: "fail", ...withStderr(`its answer has more than ${MAX_PAYLOAD_BYTES} bytes`) };
     }
@@ -203,11 +232,15 @@ export class JobHandler {
   }
 }
 
-/** Returns an outcome with the delay that its command has named, if another attempt may follow. */
-function applyDelay(outcome: JobOutcome, text: string, log: (outcome: string) => void): JobOutcome {
+/**
+ * Returns an outcome with the delay that its command has named, if another attempt may follow.
+ *
+ * @param place where the command has written the text, for a message
+ */
+function applyDelay(outcome: JobOutcome, text: string, place: string, log: (outcome: string) => void): JobOutcome {
   if (text === "" || (outcome.type !== "retry" && outcome.type !== "release")) return outcome;
   const duration = parseDuration(text);
   if (duration !== undefined) return { ...outcome, delayMs: duration.milliseconds };
-  log(`has written "${toSingleLine(text)}" to $OLLIE_DELAY_FILE, not a duration such as 30s; the backoff applies`);
+  log(`has written "${toSingleLine(text)}" ${place}, not a duration such as 30s; the backoff applies`);
   return outcome;
 }

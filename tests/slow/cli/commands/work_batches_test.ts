@@ -11,21 +11,8 @@ import {
 } from "../../../cli/commands/work_batches.ts";
 import { startWork } from "../../../cli/commands/working.ts";
 import { until } from "../../../support/deadline.ts";
-import { startListening } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-
-function testOnEachBus(name: string, run: (bus: string, directory: string) => Promise<void>): void {
-  for (const kind of ["a directory", "SQLite", "a hub"]) {
-    Deno.test(`on ${kind}, ${name}`, async () => {
-      using directory = temporaryDirectory();
-      const store = kind === "a directory" ? `${directory.path}/bus` : `sqlite:${directory.path}/bus.db`;
-      const hub = kind === "a hub" ? await startListening("hub", ["-l", "0", store]) : undefined;
-      await using _hub = hub?.running;
-      await run(hub?.address.replace("http", "ws") ?? store, directory.path);
-    });
-  }
-}
+import { testOnEachBus } from "./work/each_bus.ts";
 
 testOnEachBus("a bad row of a batch dies alone", checkBadRow);
 
@@ -75,6 +62,7 @@ Deno.test("ollie work refuses the options that do not go with batches", async ()
   for (
     const [options, reason] of [
       ["--batch 5 --reply", "--batch and --reply do not go together"],
+      ["--persistent --batch 5 --batch-wait 1s", "--batch-wait and --persistent do not go together"],
       ["--batch-wait 1s", "--batch-wait needs --batch N"],
       ["--batch 5001 -j 2", "a worker holds 10000 at most"],
     ]
