@@ -21,6 +21,7 @@ import { benchNatsCluster } from "./nats_cluster.ts";
 import { benchNinep } from "./ninep.ts";
 import { benchOperations } from "./operations/mod.ts";
 import { benchPauses } from "./pauses/mod.ts";
+import { benchPersistent } from "./persistent.ts";
 import { benchRedis } from "./redis.ts";
 import { formatTable } from "./report.ts";
 import { benchRestart } from "./restart.ts";
@@ -44,6 +45,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   home: benchHome,
   work: benchWork,
   batches: benchBatches,
+  persistent: benchPersistent,
   filters: benchFilters,
   ninep: benchNinep,
   hub: benchHub,

@@ -23,6 +23,8 @@ export const NATS_SERVER = "nats-server-current";
 
 /** The peers from PyPI. */
 export const HUEY = "huey==3.6.3";
+export const CELERY = "celery[redis]==5.7.0";
+export const DRAMATIQ = "dramatiq[redis]==2.2.1";
 export const HONKER = "honker==0.2.4";
 
 const CACHE_DIRECTORY = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;
@@ -48,7 +50,8 @@ export async function installNpmPackages(): Promise<string> {
 /** Installs a package from PyPI if it is missing. Returns the directory for `PYTHONPATH`. */
 export async function installPythonPackage(requirement: string): Promise<string> {
   requirePrograms("python3");
-  const path = `${CACHE_DIRECTORY}/${requirement}`;
+  // Dramatiq finds its scripts by a pattern, in which brackets are special.
+  const path = `${CACHE_DIRECTORY}/${requirement.replace(/\[.*\]/, "")}`;
   const options = ["--quiet", "--root-user-action=ignore", "--target", path];
   if (!existsSync(path)) await execute(["python3", "-m", "pip", "install", ...options, requirement]);
   return path;

@@ -1,7 +1,7 @@
 /** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
 import { cpus } from "node:os";
 import { execute, getScratchRoot } from "./measure.ts";
-import { HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
+import { CELERY, DRAMATIQ, HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
 
 /** Commands that print the version of a peer or of its runtime. */
 const VERSION_COMMANDS = [
@@ -13,7 +13,9 @@ const VERSION_COMMANDS = [
 /** Returns the description as a list in Markdown. */
 export async function describeSetup(): Promise<string> {
   const fileSystem = await execute(["df", "--output=fstype", getScratchRoot()]);
-  const packages = [...NPM_PACKAGES, HUEY, HONKER].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
+  const packages = [...NPM_PACKAGES, HUEY, CELERY, DRAMATIQ, HONKER].map((name) =>
+    name.replace(/(\[\w+\])?(@|==)(?=[\d.]+$)/, " ")
+  );
   return [
     `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
     `- Files on ${fileSystem.trim().split("\n").at(-1)}.`,
