@@ -5,6 +5,7 @@ import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
+import { until } from "../../support/deadline.ts";
 import { installOllie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
@@ -104,7 +105,7 @@ Deno.test("the Python consumer resumes when its connection goes silent", async (
 const WORKER = `
 from worker import work
 
-def handle(order):
+def handle(order, stopped):
     print(order["item"])
     assert input() == "succeed"
 
@@ -136,4 +137,37 @@ Deno.test("the Python worker repeats only a failed job when the hub is killed be
   const job = await bus.groups?.job("shipping", id);
   assert.deepEqual([job?.state, job?.attempts.length], ["done", 2]);
   assert.equal((await bus.groups?.jobs("shipping", ["done"]))?.length, 2);
+});
+
+/** Runs each job until it is stopped, under a lease that needs heartbeats. */
+const PATIENT_WORKER = `
+import worker
+
+worker.LEASE_SECONDS = 3
+
+def handle(order, stopped):
+    print("started")
+    stopped.wait()
+
+worker.work(handle)
+`;
+
+Deno.test("the Python worker renews its lease, and stops a job that is cancelled", async () => {
+  using home = temporaryDirectory();
+  await using hub = await RestartedHub.start(`${home.path}/bus`);
+  await using bus = await openRawBus(`${home.path}/bus`);
+  const groups = bus.groups ?? assert.fail();
+  await using worker = startPython(home.path, hub.url, "-c", PATIENT_WORKER);
+  const { id } = await bus.publish("order.new", "{}");
+  assert.equal(await readLine(worker), "started");
+  await until(
+    "a renewal",
+    async () =>
+      (await groups.workers("shipping")).some(({ since, lease }) =>
+        Date.parse(lease?.renewed ?? "") > Date.parse(since) + 500
+      ),
+  );
+  await groups.cancel("shipping", [id]);
+  await until("the end of the job", async () => (await groups.job("shipping", id))?.state === "cancelled");
+  assert.equal((await groups.job("shipping", id))?.attempts.at(-1)?.reason, "the job was stopped");
 });

@@ -1,0 +1,3 @@
+module ollie/examples/worker
+
+go 1.27
