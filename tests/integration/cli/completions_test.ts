@@ -36,6 +36,8 @@ const PUB = [
   "--header",
   "--key",
   "--key-for",
+  "--timeout",
+  "-W",
   "--in",
   "--json",
   "--keep-going",

@@ -14,7 +14,8 @@ Deno.test("each optional property of a public type has | undefined, for exactOpt
   const reached = findReachedNodes(await loadDeclarations(Object.values(project.exports)));
   const lacking = [...reached].filter(Node.isStatement)
     .flatMap((statement) => statement.getDescendantsOfKind(SyntaxKind.PropertySignature))
-    .filter((property) => property.hasQuestionToken())
+    // `unknown` includes `undefined`.
+    .filter((property) => property.hasQuestionToken() && !property.getTypeNode()?.isKind(SyntaxKind.UnknownKeyword))
     .filter((property) => !property.getTypeNode()?.asKind(SyntaxKind.UnionType)?.getText().endsWith("| undefined"))
     .map((property) => `${property.getParentIfKind(SyntaxKind.InterfaceDeclaration)?.getName()}.${property.getName()}`);
   // These options refuse `undefined`, since leaving them out allows more.
