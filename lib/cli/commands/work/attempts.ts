@@ -16,15 +16,15 @@
  * descriptors would break many programs. `OLLIE_LOCK` has a short tag for each further job.
  *
  * A persistent command starts before its jobs, so only the worker has their locks. In their place, the command inherits
- * a pipe, through which the kernel kills it with the worker.
+ * a pipe, through which the kernel kills its process group with the worker. Its label names that worker.
  *
  * @module
  */
-import { generateIdentity } from "../../../core/bus/identity.ts";
 import { computeBackoffMs, sleep } from "../../../platform/async/timers.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import type { ChildProcess, ChildProcesses } from "./children.ts";
+import { FIND_PROCESSES_SCRIPT, PAYLOAD_FD, ProcessSearch } from "./process_search.ts";
 import {
   Descriptor,
   type EnvironmentEntry,
@@ -44,9 +44,8 @@ export const TERMINATION_TIMEOUT_MS = SIGTERM_GRACE_MS + 1000;
 /** First and longest time between two checks whether processes have exited, in milliseconds. */
 const POLL_RANGE_MS = [5, 250] as const;
 
-/** The descriptors of the lock and the payload in a command. Shell scripts use those up to 9 for themselves. */
+/** The descriptor of the lock in a command. Shell scripts use those up to 9 for themselves. */
 const LOCK_FD = 10;
-const PAYLOAD_FD = 11;
 
 /** Characters of a job's key in its tag. The tags of the largest batch must fit into one argument of 128 KiB. */
 const TAG_LENGTH = 11;
@@ -57,24 +56,6 @@ const OWN_DESCRIPTORS = 64;
 const AF_UNIX = 1;
 const SOCK_STREAM = 1;
 const EADDRINUSE = 98;
-
-/**
- * A function for `sh` that prints the ids of the processes whose label or tags contain a line of its argument. Deno lets
- * no program with restricted permissions read `/proc`, and the watchdog needs this function after the worker has
- * vanished.
- */
-const FIND_PROCESSES_SCRIPT = IS_LINUX
-  ? `marked() {
-  grep -laF -e "$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
-  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD_FD} | grep -aF -e "$1" | while IFS=/ read -r _ _ pid _; do
-    # Any user can open a file whose path has a newline, and so forge a line with the id of another process.
-    ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD_FD}" | grep -aF memfd: | grep -qaF -e "$1" && echo "$pid"
-  done
-} 2>/dev/null`
-  : `marked() {
-  ps -axEww -o pid= -o command= | LC_ALL=C sed -n 's/^ *\\([0-9]*\\) .*[O]LLIE_LOCK=\\([^ ]*\\).*/\\1 \\2/p' |
-    grep -F -e "$1" | while read -r pid _; do echo "$pid"; done
-}`;
 
 /**
  * The watchdog, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input
@@ -129,7 +110,7 @@ export type EarlierAttempt = "ended" | "running";
 /** The attempts of this process. */
 export class Attempts implements AsyncDisposable {
   readonly #children: ChildProcesses;
-  readonly #environment: readonly EnvironmentEntry[];
+  readonly #search: ProcessSearch;
   readonly #watchdog: ChildProcess;
   readonly #watchdogPipe: Descriptor;
   /** The kill targets of the running attempts, and the file in which the watchdog finds them. */
@@ -143,7 +124,7 @@ export class Attempts implements AsyncDisposable {
    */
   constructor(children: ChildProcesses, environment: readonly EnvironmentEntry[]) {
     this.#children = children;
-    this.#environment = environment;
+    this.#search = new ProcessSearch(children, environment);
     const [reader, writer] = openPipe();
     using input = reader;
     this.#watchdogPipe = writer;
@@ -167,7 +148,8 @@ export class Attempts implements AsyncDisposable {
     const takeLock = (index: number) => tryLock(locks[index], toLockName(keys[index]));
     const busy = Array.from(locks.keys()).filter((index) => !takeLock(index));
     if (isRedelivered || busy.length > 0) {
-      const findProcesses = () => this.#findProcesses(keys.map(toTag));
+      const marks = await this.#search.listLeftovers(keys.map(toTag));
+      const findProcesses = () => this.#search.findProcesses(marks);
       if ((await findProcesses()).length > 0) {
         // Once the signal is aborted, the job may belong to a later attempt.
         const find = () => findProcesses().then((pids) => pids.length > 0 && !signal.aborted ? pids : undefined);
@@ -176,7 +158,9 @@ export class Attempts implements AsyncDisposable {
       // A frozen worker, or a process without the label, may have a lock.
       if (!busy.every(takeLock)) return "running";
     }
-    return this.#createAttempt(keys, locks.at(0), resources.move());
+    // The id of this process keeps its watchdog from killing a later attempt.
+    const label = `${toLockName(keys[0])}-${Deno.pid}-`;
+    return this.#createAttempt(label, keys.slice(1), locks.at(0), resources.move());
   }
 
   /**
@@ -187,7 +171,7 @@ export class Attempts implements AsyncDisposable {
   beginPersistent(): Attempt {
     const resources = new DisposableStack();
     const [lifeline] = openPipe().map((end) => resources.use(end));
-    const attempt = this.#createAttempt([generateIdentity()], lifeline, resources);
+    const attempt = this.#createAttempt(this.#search.createPersistentLabel(), [], lifeline, resources);
     return {
       ...attempt,
       start(...parameters) {
@@ -199,12 +183,11 @@ export class Attempts implements AsyncDisposable {
   }
 
   #createAttempt(
-    [key, ...others]: readonly string[],
+    label: string,
+    furtherKeys: readonly string[],
     lock: Descriptor | undefined,
     resources: DisposableStack,
   ): Attempt {
-    // The id of this process keeps its watchdog from killing a later attempt.
-    const label = `${toLockName(key)}-${Deno.pid}-`;
     const addKillTarget = (target: string) => {
       this.#killTargets.add(target);
       resources.defer(() => this.#killTargets.delete(target));
@@ -216,7 +199,7 @@ export class Attempts implements AsyncDisposable {
         using payload = openAnonymousFile(label, input instanceof Descriptor ? new Uint8Array() : input);
         const stdin = input instanceof Descriptor ? input : payload;
         const descriptors = { 0: stdin, 1: stdout, 2: stderr, [LOCK_FD]: lock, [PAYLOAD_FD]: payload };
-        const variable = toCString(`OLLIE_LOCK=${label}${others.map(toTag).join("")}`);
+        const variable = toCString(`OLLIE_LOCK=${label}${furtherKeys.map(toTag).join("")}`);
         resources.defer(() => this.#writeKillTargets());
         addKillTarget(label);
         const child = this.#children.start(command, [...environment, variable], descriptors);
@@ -239,25 +222,11 @@ export class Attempts implements AsyncDisposable {
       // A stopped process gets SIGTERM only when it continues. SIGCONT changes nothing in a running process.
       terminateProcesses(() => sendSignal(-processGroup, "SIGCONT") ? [-processGroup] : undefined),
       terminateProcesses(async () => {
-        const pids = await retryWhileOutOfDescriptors(() => this.#findProcesses([label]), () => true);
+        const pids = await retryWhileOutOfDescriptors(() => this.#search.findProcesses([label]), () => true);
         // A second SIGTERM would interrupt a process that is cleaning up.
         return pids.length === 0 ? undefined : pids.filter((pid) => libc().getpgid(pid) !== processGroup);
       }),
     ]);
-  }
-
-  /** Returns the ids of the processes that have one of some labels or tags. */
-  async #findProcesses(marks: readonly string[]): Promise<number[]> {
-    const [reader, writer] = openPipe();
-    let text = "";
-    const reading = this.#children.read(reader, (bytes) => void (text += new TextDecoder().decode(bytes)));
-    {
-      using output = writer;
-      const script = `${FIND_PROCESSES_SCRIPT}\nmarked "$1"`;
-      this.#children.start(["/bin/sh", "-c", script, "sh", marks.join("\n")], this.#environment, { 1: output });
-    }
-    await reading;
-    return Array.from(new Set(text.match(/^\d+$/gm)), Number);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -162,8 +162,7 @@ export class JobHandler implements AsyncDisposable {
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
-    // A persistent command cannot outlive its locks, and a search would cost as much as a hundred of its jobs.
-    const begun = await attempts.begin(keys, job.isRedelivered && this.#pool === undefined, signal);
+    const begun = await attempts.begin(keys, job.isRedelivered, signal);
     if (typeof begun === "string") return signal.aborted ? undefined : begun;
     using attempt = begun;
     if (signal.aborted) return undefined;

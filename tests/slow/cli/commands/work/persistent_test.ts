@@ -165,6 +165,33 @@ test(
   },
 );
 
+for (const kind of ["plain", "persistent"]) {
+  for (const [kept, escape] of [["variable", "10<&- 11<&- setsid"], ["file", "env -i setsid"]]) {
+    const name = `a ${kind} command waits for the end of a vanished worker's process that has only the label's ${kept}`;
+    test(needsLinux("setsid", name), async (address, bus, home) => {
+      await publishRows(address, 1);
+      Deno.writeTextFileSync(`${home}/escape`, `read -r _; ${escape} sh -c 'echo $$; exec sleep 1000 2>&- >&-' & wait`);
+      await using first = await startWork(address, ["--persistent"], `exec bash ${home}/escape`);
+      const orphan = Number(await first.stdout.next());
+      await using bystander = new Running(
+        [...OLLIE, "work", "-g", "other", "-e", "none", "--persistent", address, "--", "sh", "-c", "echo $$; exec cat"],
+      );
+      const idle = Number(await bystander.stdout.next());
+      const [watchdog] = Deno.readTextFileSync(`/proc/${first.pid}/task/${first.pid}/children`).split(" ");
+      for (const target of [Number(watchdog), first.pid]) Deno.kill(target, "SIGKILL");
+      await first.status;
+      assert.ok(isRunning(orphan));
+      const check = `grep -s ^State /proc/${orphan}/status | grep -v zombie || echo alone`;
+      await using second = kind === "plain"
+        ? await startWork(address, [], check)
+        : await startWork(address, ["--persistent"], forEachJob(`${check}; answer ack`));
+      assert.equal(await second.stdout.next(), "alone");
+      await untilStates(bus, "done 1");
+      assert.ok(isRunning(idle));
+    });
+  }
+}
+
 test("a changed handler file replaces its processes", async (address, bus, home) => {
   Deno.mkdirSync(`${home}/handlers`, { mode: 0o700 });
   const deploy = (version: number) => {
