@@ -5,10 +5,10 @@
  */
 import { MAX_PAYLOAD_BYTES } from "../core/event/limits.ts";
 import { concatBytes, formatSize } from "../platform/encoding/bytes.ts";
+import { LineSplitter } from "../platform/encoding/line_splitter.ts";
 import { errorReason } from "../platform/runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
-const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
 const READ_BUFFER_BYTES = 64 * 1024;
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
@@ -117,26 +117,11 @@ export async function* readInputLineBatches(maxBytes: number): AsyncGenerator<Ui
 
 /** Splits standard input into lines. A line is cut soon after it has more than `maxBytes`. */
 async function* splitInput(maxBytes: number): AsyncGenerator<Uint8Array[]> {
-  let partialLine: Uint8Array[] = [];
-  let partialBytes = 0;
-  const isCut = () => partialBytes > maxBytes;
+  const splitter = new LineSplitter(maxBytes);
   for await (const chunk of readInputChunks()) {
-    const lines: Uint8Array[] = [];
-    let start = 0;
-    for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
-      const rest = chunk.subarray(start, end);
-      const line = partialBytes === 0 ? rest : concatBytes([...partialLine, rest]);
-      if (!isCut()) lines.push(line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
-      [partialLine, partialBytes] = [[], 0];
-    }
-    if (start < chunk.length && !isCut()) {
-      partialLine.push(chunk.slice(start));
-      partialBytes += chunk.length - start;
-      if (isCut()) lines.push(concatBytes(partialLine.splice(0)));
-    }
-    yield lines;
+    yield splitter.split(chunk).map((line) => line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
   }
-  if (partialLine.length > 0) yield [concatBytes(partialLine)];
+  yield splitter.finish();
 }
 
 function toInputError(error: unknown): CommandError {

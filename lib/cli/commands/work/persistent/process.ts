@@ -7,6 +7,7 @@ import { MAX_PAYLOAD_BYTES } from "../../../../core/event/limits.ts";
 import type { RawJob } from "../../../../core/work/job.ts";
 import { sleep, waitAtMost } from "../../../../platform/async/timers.ts";
 import { concatBytes } from "../../../../platform/encoding/bytes.ts";
+import { LineSplitter } from "../../../../platform/encoding/line_splitter.ts";
 import { SIGTERM_GRACE_MS } from "../attempts.ts";
 import { buildGroupEnvironment } from "../environment.ts";
 import type { Handler, HandlerContext } from "../handler.ts";
@@ -26,7 +27,7 @@ const START_POLL_INTERVAL_MS = 100;
 /** Maximum bytes of a line of standard output. The JSON of a result can be longer than its reply. */
 const MAX_LINE_BYTES = 2 * MAX_PAYLOAD_BYTES;
 
-const NEWLINE = 10;
+const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextDecoder();
 
 /** The end of a process. */
@@ -66,8 +67,6 @@ export class PersistentProcess {
   #isShared = false;
   /** Cancels the timers of the oldest open job. */
   #timers: AbortController | undefined;
-  #partialLine: Uint8Array[] = [];
-  #partialBytes = 0;
   #stderrTail = "";
 
   /**
@@ -90,9 +89,10 @@ export class PersistentProcess {
     this.#input = cleanup.use(new InputPipe(children));
     const attempt = cleanup.use(attempts.beginPersistent());
     const copyOutput = createTee(writeStdout, (text) => this.#log(text));
+    const splitter = new LineSplitter(MAX_LINE_BYTES);
     using stdout = new OutputPipe(
       children,
-      (bytes, signal) => this.#readLines(bytes, (line) => copyOutput(line, signal)),
+      (bytes, signal) => this.#readLines(splitter.split(bytes), (line) => copyOutput(line, signal)),
     );
     using stderr = this.#stderr = new OutputPipe(children, createTee(writeStderr, (text) => this.#logError(text)));
     const outputs = [stdout.writer, stderr.writer];
@@ -106,8 +106,7 @@ export class PersistentProcess {
       await attempt.terminate();
       const status = await child.status;
       const [isDrained] = await Promise.all([stdout, stderr].map((pipe) => pipe.drain(this.#interrupted.promise)));
-      // The last line may lack its newline.
-      if (isDrained && this.#partialBytes > 0) await this.#readLines(Uint8Array.of(NEWLINE), copyOutput);
+      if (isDrained) await this.#readLines(splitter.finish(), copyOutput);
       const blockedStream = isDrained ? undefined : "standard output";
       return { status, endedBy: this.#endedBy, blockedStream, output: new Uint8Array(), ...this.#abandonJobs() };
     };
@@ -189,26 +188,25 @@ export class PersistentProcess {
     if (!signal.aborted) this.#interrupt("timeout");
   }
 
-  /** Reads a chunk of standard output. `copyOutput` receives all that is not an answer. */
-  async #readLines(chunk: Uint8Array, copyOutput: (bytes: Uint8Array) => Promise<void>): Promise<void> {
+  /** Reads lines of standard output. `copyOutput` receives all that is not an answer. */
+  async #readLines(lines: readonly Uint8Array[], copyOutput: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     // An answer ends the record of its job, which must have the errors from before it.
     await this.#stderr.catchUp();
     const writes: Promise<void>[] = [];
-    let start = 0;
-    for (let end; (end = chunk.indexOf(NEWLINE, start) + 1) > 0; start = end) {
-      const rest = chunk.subarray(start, end);
-      const line = this.#partialBytes === 0 ? rest : concatBytes([...this.#partialLine, rest]);
-      [this.#partialLine, this.#partialBytes] = [[], 0];
+    for (const line of lines) {
+      if (line.length > MAX_LINE_BYTES) {
+        this.#interrupt("long line");
+        continue;
+      }
       // After SIGTERM, a handler may return with its work unfinished.
       const isOpen = (id: string) => this.#endedBy === undefined && this.#open.has(id);
-      const answer = parseAnswerLine(utf8.decode(line.subarray(0, -1)), isOpen);
-      const output = answer === undefined ? line : answer.output && new TextEncoder().encode(answer.output);
+      const answer = parseAnswerLine(utf8.decode(line), isOpen);
+      const output = answer === undefined
+        ? concatBytes([line, NEWLINE])
+        : answer.output && new TextEncoder().encode(answer.output);
       if (output) writes.push(copyOutput(output));
       if (answer !== undefined) this.#answerJob(answer.id, answer);
     }
-    this.#partialBytes += chunk.length - start;
-    if (this.#partialBytes > MAX_LINE_BYTES) this.#interrupt("long line");
-    else if (start < chunk.length) this.#partialLine.push(chunk.subarray(start));
     await Promise.all(writes);
   }
 
