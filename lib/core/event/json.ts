@@ -16,7 +16,6 @@ import {
   readPayload,
 } from "./event.ts";
 
-const DEL = 0x7f;
 /**
  * DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey
  * them. Also the separators of lines and paragraphs, at which Python's HTTP clients split a line.
@@ -74,9 +73,8 @@ function encodeEnvelope({ id, time, topic, headers, originalTime }: RawEvent, fi
 export function encodeTerminalSafeJson(text: string): Uint8Array {
   const json = replaceLoneSurrogates(text);
   const bytes = utf8.encode(json);
-  // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
-  // text.
-  if (bytes.length === json.length && !bytes.includes(DEL)) return bytes;
+  // DEL is the only one of them in ASCII. A search for one character is far faster than the expression.
+  if (bytes.length === json.length && !json.includes("\x7f")) return bytes;
   return utf8.encode(json.replace(UNSAFE_IN_JSON, toUnicodeEscape));
 }
 
