@@ -11,8 +11,7 @@ import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
 import { BusError, markPublic, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
-import { CommitQueue } from "../../platform/sqlite/group_commit.ts";
-import { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { MemoryDatabase } from "../store/memory_database.ts";
 import {
   type BacklogEvent,
   type EventPage,
@@ -20,7 +19,6 @@ import {
   type GroupDatabase,
   type GroupHost,
   type GroupListener,
-  type ProcessLock,
   type Search,
   toGroupError,
 } from "../store/work/group_host.ts";
@@ -33,17 +31,15 @@ const MAX_GROUPS = 1000;
 const PAGE_SIZE = 256;
 
 /** The host of one bus's groups. */
-export class MemoryHost implements GroupHost {
-  readonly name = "mem:";
+export class MemoryHost extends MemoryDatabase implements GroupHost {
   readonly publish: GroupHost["publish"];
   readonly #backlog: Backlog;
   readonly #groups = new Map<string, GroupEvents>();
   readonly #groupsByFilter = new FilterTree<GroupEvents>();
-  readonly #locks = new Set<string>();
-  #database: GroupDatabase | undefined;
 
   /** @param backlog the events that the bus keeps */
   constructor(backlog: Backlog, publish: GroupHost["publish"]) {
+    super(JOB_SCHEMA);
     this.#backlog = backlog;
     this.publish = publish;
   }
@@ -54,29 +50,10 @@ export class MemoryHost implements GroupHost {
     for (const group of this.#groupsByFilter.match(event.content.topic)) group.add(event);
   }
 
-  open(): Promise<GroupDatabase | undefined> {
-    return Promise.resolve(this.#database);
-  }
-
-  create(): Promise<GroupDatabase> {
-    return Promise.resolve(this.#ensureDatabase());
-  }
-
-  #ensureDatabase(): GroupDatabase {
-    if (this.#database === undefined) {
-      const sql = new Sqlite(":memory:");
-      sql.exec(JOB_SCHEMA.join(";"));
-      const queue = new CommitQueue((changes) => sql.transaction(() => changes.forEach(({ apply }) => apply())));
-      this.#database = { sql, isLowOnSpace: false, changeJobs: (change) => queue.run(change, { kind: "work" }) };
-    }
-    return this.#database;
-  }
-
   /** Deletes all groups. */
-  close(): void {
+  override close(): void {
     for (const name of this.#groups.keys()) this.release(name);
-    this.#database?.sql.close();
-    this.#database = undefined;
+    super.close();
   }
 
   update(): Promise<void> {
@@ -104,7 +81,7 @@ export class MemoryHost implements GroupHost {
     }
     let database: GroupDatabase;
     try {
-      database = this.#ensureDatabase();
+      database = this.ensureDatabase();
     } catch (error) {
       throw toGroupError(this, error);
     }
@@ -152,16 +129,6 @@ export class MemoryHost implements GroupHost {
     this.#groups.delete(name);
     for (const filter of events.filters) this.#groupsByFilter.delete(filter, events);
     events.close();
-  }
-
-  lockProcess(): ProcessLock {
-    const key = crypto.randomUUID();
-    this.#locks.add(key);
-    return { key, renew: () => true, [Symbol.dispose]: () => void this.#locks.delete(key) };
-  }
-
-  isAlive(key: string): boolean {
-    return this.#locks.has(key);
   }
 }
 

@@ -18,6 +18,7 @@ export const SESSION_SCHEMA: readonly string[] = [
   `CREATE TABLE subscriptions (session INTEGER REFERENCES sessions ON DELETE CASCADE, filter TEXT, options TEXT NOT NULL,
     share TEXT, PRIMARY KEY (session, filter)) STRICT, WITHOUT ROWID`,
   "CREATE INDEX by_share ON subscriptions (share) WHERE share NOT NULL",
+  // After a space, `position` may go on with the messages that no subscriber has acknowledged.
   "CREATE TABLE shares (name TEXT PRIMARY KEY, position TEXT NOT NULL) STRICT, WITHOUT ROWID",
   `CREATE TRIGGER release_share AFTER DELETE ON subscriptions
     WHEN old.share NOT NULL AND NOT EXISTS (SELECT 1 FROM subscriptions WHERE share = old.share)

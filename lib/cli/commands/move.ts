@@ -43,8 +43,8 @@ export const command: Command = {
   name: "move",
   operands: [{ value: "FROM", backends: FROM_BACKENDS }, { value: "TO", backends: TO_BACKENDS }],
   description: `Move (migrate) the directory or SQLite bus FROM into TO, a new SQLite bus or a new stream of NATS.
-Events keep their order, times and headers, and jobs their states. Work groups, schedules and keys go on. Cursors and
-the clients of a hub resume where they were. Only a SQLite bus keeps the sessions of MQTT clients.
+Events keep their order, times and headers, and jobs their states. Work groups, schedules and keys go on. Cursors,
+MQTT sessions and the clients of a hub resume where they were.
 
 Stop the hubs, workers and subscribers of FROM first, and start them with TO afterwards. Before it writes anything,
 ollie lists what TO cannot hold, and each unreadable file. If there are any, it stops, unless you give --force.

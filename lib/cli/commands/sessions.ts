@@ -45,15 +45,15 @@ export const command: Command = {
   name: "sessions",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", backends: ["directory", "sqlite"], optional: true },
+    { value: "BUS", backends: ["directory", "sqlite", "nats"], optional: true },
     { value: "CLIENT...", optional: true },
   ],
-  description: `List or delete the MQTT sessions that a directory or a SQLite bus stores, whether or not its hub runs.
+  description: `List or delete the MQTT sessions that a directory, a SQLite bus or NATS stores, even if no hub runs.
 Each line shows the client identifier, the user, how long the client has been offline, when the session expires, and
 its filters. In a pipe or a file, tabs separate the columns, and times in UTC replace the durations.
 
-A deleted session loses its subscriptions, its missed messages and its pending will. The events stay on the bus. The
-session of a connected client is not deleted.`,
+A deleted session loses its subscriptions and its missed messages, and a hub publishes its pending will. The events
+stay on the bus. The session of a connected client is not deleted.`,
   options,
   examples: [
     ["ollie sessions /tmp/a", "list the sessions"],
@@ -83,7 +83,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const store = bus.sessions;
   if (store === undefined) {
     throw new UsageError(
-      `cannot use the sessions of ${redactSecrets(address)}: only a directory on a local disk and a SQLite bus ` +
+      `cannot use the sessions of ${redactSecrets(address)}: only a directory on a local disk, a SQLite bus and NATS ` +
         "store them; for a hub, name the bus that it serves",
     );
   }

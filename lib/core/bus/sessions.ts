@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { Position } from "./position/position.ts";
 
 /** The name of a session. */
 export interface SessionName {
@@ -28,10 +27,14 @@ export interface SessionStatus extends SessionName {
 export interface SessionStore {
   /** Lists the sessions that outlast their connections, by name. */
   list(): Promise<SessionStatus[]>;
-  /** Deletes a session with its will. Returns whether it existed. */
+  /** Ends a session, which makes its will due. Returns whether it existed. */
   delete(name: SessionName): Promise<boolean>;
-  /** Returns the store as one server uses it. */
-  addServer(): SessionServer;
+  /**
+   * Returns the store as one server uses it.
+   *
+   * @throws {BusError} If the bus cannot store sessions after all, as when an account of NATS lacks a right.
+   */
+  addServer(): Promise<SessionServer>;
 }
 
 /** The message that a server publishes for a client whose connection has broken. */
@@ -45,11 +48,14 @@ export interface StoredWill {
   readonly delayMs: number;
 }
 
-/** A will that a server must publish. */
-export interface DueWill extends SessionName, Pick<StoredWill, "event"> {
-  /** The lease of the connection that has left the will. */
+/** One connection of a session. */
+export interface LeasedSession extends SessionName {
+  /** Identifies the connection. Only the last one that has opened a session can change it. */
   readonly lease: string;
 }
+
+/** A will that a server must publish. */
+export interface DueWill extends LeasedSession, Pick<StoredWill, "event"> {}
 
 /** A topic filter of a session. */
 export interface StoredSubscription {
@@ -57,14 +63,12 @@ export interface StoredSubscription {
   readonly filter: string;
   /** The options, as a text of the server. */
   readonly options: string;
-  /** The name of a shared subscription, whose position the store keeps while any session names it. */
+  /** The name of a shared subscription, whose state the store keeps while any session names it. */
   readonly share?: string | undefined;
 }
 
 /** The request of a connection for its session. */
-export interface SessionRequest extends SessionName {
-  /** Identifies the connection. Only the last one that has opened a session can change it. */
-  readonly lease: string;
+export interface SessionRequest extends LeasedSession {
   /** Whether to end the session that the client has had. */
   readonly isClean: boolean;
   /** How long the session outlasts its connection, in milliseconds; `Infinity` for no limit. */
@@ -84,9 +88,9 @@ export interface StoredSession {
 }
 
 /** The changes of a session. */
-export interface SessionChange extends SessionName, Pick<SessionRequest, "lease"> {
-  /** The whole state. */
-  readonly state: string;
+export interface SessionChange extends LeasedSession {
+  /** The whole state; `undefined` keeps the stored one. */
+  readonly state: string | undefined;
   /** The subscriptions that are new or have changed. */
   readonly subscriptions: readonly StoredSubscription[];
   /** The filters of the subscriptions that have ended. */
@@ -95,26 +99,36 @@ export interface SessionChange extends SessionName, Pick<SessionRequest, "lease"
   readonly release?: Pick<SessionRequest, "lifetimeMs" | "will"> | undefined;
 }
 
+/** The findings of {@linkcode SessionServer.sweep}. */
+export interface SessionSweep {
+  /** Some of the wills that are due. */
+  readonly wills: readonly DueWill[];
+  /** The expired sessions that the sweep has deleted. */
+  readonly expired: readonly LeasedSession[];
+  /** The leases of this server whose sessions another server or an operator has taken. */
+  readonly lost: readonly string[];
+}
+
 /** The sessions, as one server uses them. Once it is disposed of or its process ends, its connections count as broken. */
-export interface SessionServer extends Disposable {
-  /** Returns the will of an earlier connection, if that must be published before a client opens its session. */
-  findDueWill(request: SessionRequest): Promise<DueWill | undefined>;
+export interface SessionServer extends AsyncDisposable {
   /**
-   * Gives a session to a connection, and waits for the disk.
+   * Gives a session to a connection, and waits for the disk. A shared store also records a connection without a lifetime
+   * and a will, if it can, so that another server can take it over.
    *
-   * @returns the session that the client has had; `"full"` if the user may have no further one
+   * @returns the session that the client has had; `"full"` if the user may have no further one; or the will of an
+   *   earlier connection, which must be published and deleted first
    */
-  open(request: SessionRequest): Promise<StoredSession | "new" | "full">;
+  open(request: SessionRequest): Promise<StoredSession | "new" | "full" | DueWill>;
   /**
-   * Stores changes of sessions and the positions of shared subscriptions, in one transaction.
+   * Stores changes of sessions and the states of shared subscriptions, in one transaction.
    *
    * @returns for each change, whether its connection still had the session. Otherwise it has changed nothing
    */
-  save(changes: readonly SessionChange[], shares: ReadonlyMap<string, Position>, sync: boolean): Promise<boolean[]>;
-  /** Returns the position of a shared subscription, if a session has it. */
-  readShare(name: string): Promise<Position | undefined>;
-  /** Releases the sessions of dead servers, and deletes some expired ones. Returns some of the wills that are due. */
-  sweep(): Promise<DueWill[]>;
+  save(changes: readonly SessionChange[], shares: ReadonlyMap<string, string>, sync: boolean): Promise<boolean[]>;
+  /** Returns the state of a shared subscription, if a session has it. */
+  readShare(name: string): Promise<string | undefined>;
+  /** Releases the sessions of dead servers, and deletes some expired ones. Call it each second. */
+  sweep(): Promise<SessionSweep>;
   /** Deletes a will that is published. */
-  deleteWill(will: DueWill): Promise<void>;
+  deleteWill(will: LeasedSession): Promise<void>;
 }

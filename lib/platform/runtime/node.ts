@@ -44,7 +44,7 @@ interface BuiltinModules {
   "node:stream": { Duplex: new (options: DuplexOptions) => Duplex };
   "node:buffer": { Buffer: BufferConstructor };
   "node:crypto": {
-    hash(algorithm: string, text: string, encoding: "hex"): string;
+    hash(algorithm: string, text: string, encoding: "hex" | "base64url"): string;
     timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
   };
   "node:net": { BlockList: new () => BlockList; isIP(text: string): number };

@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { REPLY_TO } from "../../core/bus/request.ts";
+import type { SessionName } from "../../core/bus/sessions.ts";
 import type { EventHeaders, RawEvent } from "../../core/event/event.ts";
 import { findExpiry, isHeaders, PUBLISHED_BY, RETAIN_HEADER, TTL_HEADER } from "../../core/event/headers.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -22,7 +23,7 @@ const Header = {
   retain: RETAIN_HEADER,
   /** `0` or `2`. An event without it has the quality of service 1, as have all that did not come from MQTT. */
   qos: "mqtt-qos",
-  /** The identifier of the publishing client, percent-encoded, if that client does not want its own messages. */
+  /** The publishing client, as `ID` or `USER/ID` and percent-encoded, if it does not want its own messages. */
   client: "mqtt-client",
   ttl: TTL_HEADER,
   /** `0`, if the message is only for the subscribers that are connected. */
@@ -38,6 +39,9 @@ const Header = {
 } as const;
 
 const FIELD_HEADERS: ReadonlySet<string> = new Set(Object.values(Header));
+
+/** The names that a user property does not get as a header of its own. NATS refuses the last two kinds. */
+const RESERVED_NAME_PATTERN = /^(?:mqtt|nats|ollie)-/;
 
 /** Maximum value of the Message Expiry Interval, in seconds. */
 const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
@@ -77,7 +81,7 @@ function userPropertiesToHeaders(properties: readonly UserProperty[]): EventHead
     Map.groupBy(allowed, ([name]) => name.toLowerCase()).entries()
       .map(([name, group]) => [name, group.map(([, value]) => value).join(", ")] as const)
       .filter(([name, value]) =>
-        name !== Header.retain && name !== Header.ttl && !name.startsWith("mqtt-") && isHeaders({ [name]: value })
+        !FIELD_HEADERS.has(name) && !RESERVED_NAME_PATTERN.test(name) && isHeaders({ [name]: value })
       ),
   );
   const json = JSON.stringify(allowed);
@@ -125,14 +129,18 @@ function parseUserProperties(json = "[]"): UserProperty[] {
 /**
  * Returns the headers for the flags of a message.
  *
- * @param clientId the identifier of its publisher, if {@linkcode isPublishedBy} must recognize the event
+ * @param publisher the session of its publisher, if {@linkcode isPublishedBy} must recognize the event
  */
-export function flagsToHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
+export function flagsToHeaders({ qos = 0, retain }: Message, publisher: SessionName | undefined): EventHeaders {
   return {
     ...toOptionalHeader(Header.retain, retain ? "true" : undefined),
     ...toOptionalHeader(Header.qos, qos === 1 ? undefined : `${qos}`),
-    ...toOptionalHeader(Header.client, clientId === undefined ? undefined : encodeURIComponent(clientId)),
+    ...toOptionalHeader(Header.client, publisher && formatPublisher(publisher)),
   };
+}
+
+function formatPublisher({ user, client }: SessionName): string {
+  return `${user && `${encodeURIComponent(user)}/`}${encodeURIComponent(client)}`;
 }
 
 function toOptionalHeader(name: string, value: string | undefined): EventHeaders {
@@ -140,9 +148,9 @@ function toOptionalHeader(name: string, value: string | undefined): EventHeaders
 }
 
 /** Whether a client has published an event while it had a subscription with the option No Local. */
-export function isPublishedBy({ headers }: RawEvent, clientId: string): boolean {
+export function isPublishedBy({ headers }: RawEvent, session: SessionName): boolean {
   const publisher = headers?.[Header.client];
-  return publisher !== undefined && publisher === encodeURIComponent(clientId);
+  return publisher !== undefined && publisher === formatPublisher(session);
 }
 
 /** Returns the quality of service of an event for a subscription: that of its publisher, up to a maximum. */

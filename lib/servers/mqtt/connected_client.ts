@@ -4,6 +4,7 @@
  * @module
  */
 import type { BatchEvent, RawBus } from "../../core/bus/bus.ts";
+import type { SessionName } from "../../core/bus/sessions.ts";
 import type { SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
@@ -11,7 +12,8 @@ import type { Capabilities } from "./capabilities.ts";
 import type { PacketStream } from "./packet_stream.ts";
 import type { Router } from "./router.ts";
 import type { MqttSession } from "./session.ts";
-import type { SharedFeeds } from "./shared_feeds.ts";
+import type { Share } from "./share.ts";
+import type { Shares } from "./shares.ts";
 
 /** The parts of the server that all clients share. */
 export interface ClientHost {
@@ -23,8 +25,8 @@ export interface ClientHost {
   readonly filters: FilterQuota;
   /** The source of live events. */
   readonly router: Router;
-  /** The feeds of the shared subscriptions. */
-  readonly sharedFeeds: SharedFeeds;
+  /** The shared subscriptions. */
+  readonly shares: Shares;
   /** The memory budget for messages that clients have yet to read or acknowledge. */
   readonly unread: SendBufferBudget;
   /** The memory budget for stored events that wait until their clients can take them. */
@@ -51,14 +53,16 @@ export interface ConnectedClient {
   readonly packets: PacketStream;
   /** The MQTT client identifier. */
   readonly id: string;
+  /** The name of its session. */
+  readonly name: SessionName;
   /** Decides what the client may do. */
   readonly visitor: Visitor;
   /** Its session. */
   readonly session: MqttSession;
   /** Waits until its rates allow an event. Resolves with `false` if the connection closes first. */
   readonly throttle: (event: BatchEvent) => Promise<boolean>;
-  /** Saves a stored session. The packets that are queued from now on are written only once it is on the disk. */
-  readonly saveSession: () => void;
+  /** Saves a stored session, and some shares if they are stored. The packets that are queued from now on wait for that. */
+  readonly saveSession: (...shares: (Share | undefined)[]) => void;
   /** Closes the connection because of an error. */
   readonly fail: (error: unknown) => Promise<void>;
 }

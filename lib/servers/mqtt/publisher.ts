@@ -5,6 +5,7 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
+import type { SessionName } from "../../core/bus/sessions.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic, TopicError } from "../../core/event/topic.ts";
 import { LARGE_MESSAGE_BYTES } from "../../platform/async/fair_share.ts";
@@ -28,7 +29,10 @@ import type { IncomingPublish } from "./packet_stream.ts";
  */
 const MAX_PUBLISHING_BYTES = 256 * 1024;
 
-/** Maximum number of messages with quality of service 2 that a client has not released. */
+/**
+ * Maximum number of messages with quality of service 2 that a client of version 5 has not released. In each version,
+ * no more wait for the bus, so that they fit into the window of a producer.
+ */
 export const RECEIVE_MAXIMUM = 1000;
 
 /** Maximum topic alias of a client. */
@@ -37,10 +41,10 @@ export const TOPIC_ALIAS_MAXIMUM = 16;
 /**
  * Returns the event of a message.
  *
- * @param origin the client identifier, if the event must name it
+ * @param origin the session of the client, if the event must name it
  * @throws {TopicError} If a bus cannot have the topic.
  */
-export function toEvent(message: Message, { hasHeaders }: Capabilities, origin?: string): BatchEvent {
+export function toEvent(message: Message, { hasHeaders }: Capabilities, origin?: SessionName): BatchEvent {
   const topic = toBusTopic(message.topic);
   checkTopic(topic);
   const headers = { ...propertiesToHeaders(message), ...hasHeaders ? flagsToHeaders(message, origin) : {} };
@@ -89,7 +93,8 @@ export class MqttPublisher {
     const topic = this.#resolveTopicAlias(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
     const earlier = qos === 2 ? session.awaitingPubrel.get(id) : undefined;
-    if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
+    const isLimited = packets.dialect.protocolVersion === 5;
+    if (isLimited && qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
       throw new MqttError(Reason.receiveMaximumExceeded, `${RECEIVE_MAXIMUM} QoS 2 messages still await a PUBREL`);
     }
     const bytes = estimateMessageBytes(packet);
@@ -109,7 +114,7 @@ export class MqttPublisher {
         });
       }
     }
-    if (qos === 2) session.awaitingPubrel.set(id, publishing);
+    if (qos === 2) session.awaitingPubrel.add(id, publishing);
     inbound.bytes += bytes;
     const release = () => inbound.bytes -= bytes;
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
@@ -120,7 +125,8 @@ export class MqttPublisher {
       this.#publishingBytes -= bytes;
     });
     // Backpressure begins early, so that one more message of each client fits before any is refused.
-    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.bytes > inbound.maxBytes / 8;
+    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.bytes > inbound.maxBytes / 8 ||
+      session.awaitingPubrel.publishing.size >= RECEIVE_MAXIMUM;
     if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
     // An `await` would keep the message in memory, uncounted, for as long as the client does not read its answer.
     if (isFull) return acknowledged;
@@ -128,9 +134,9 @@ export class MqttPublisher {
 
   /** Returns the event of a message, or the error that refuses it. */
   #readEvent(message: Message): BatchEvent | Error {
-    const { host, visitor, id, session } = this.#client;
+    const { host, visitor, name, session } = this.#client;
     try {
-      const event = toEvent(message, host.capabilities, session.hasUsedNoLocal ? id : undefined);
+      const event = toEvent(message, host.capabilities, session.hasUsedNoLocal ? name : undefined);
       visitor.checkPublish(event);
       return event;
     } catch (error) {

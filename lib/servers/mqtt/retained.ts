@@ -18,11 +18,9 @@ import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedOptions } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
 import { type Mark, MAX_QUERY_CHARACTERS, planQuery, type Route, type RouteIndex } from "./route.ts";
+import { CLOCK_TOLERANCE_MS } from "./router.ts";
 import type { LiveEvent, RetainedRequest, SessionSubscription } from "./session.ts";
 import { reserveEvent } from "./stored_range.ts";
-
-/** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
-const CLOCK_TOLERANCE_MS = 2000;
 
 /** Maximum number of subscriptions in a search. To begin a search takes as long as to send dozens of messages. */
 const MAX_SEARCHED_SUBSCRIPTIONS = 512;

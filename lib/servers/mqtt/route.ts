@@ -17,14 +17,12 @@ const NO_ROUTES: ReadonlyMap<RouteTarget, readonly Route[]> = new Map();
 
 /** A point between two events that the router has read. Unlike positions, marks can be compared. */
 export interface Mark {
-  /** Number of events that the router has read before it. The marks of a stored session are negative, in their order. */
+  /** Its number among the marks of the router. The marks of a stored session are negative, in their order. */
   readonly count: number;
-  /** The latest time among those events. It says nothing about the events that a stored session has missed. */
+  /** The latest time among the events before it. It says nothing about the events that a stored session has missed. */
   readonly maxTime: string;
   /** Its position, if the bus has positions. */
   readonly position: Position | undefined;
-  /** The time of the next event, if the router reads a selection. Unselected events may lie between the two. */
-  nextSelectedTime?: string;
 }
 
 /** A topic filter of a feed. */

@@ -11,6 +11,7 @@ import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { formatEpochMs } from "../../platform/time/clock.ts";
 import type { Capabilities } from "./capabilities.ts";
 import { type Mark, type Route, RouteIndex, type RouteTarget } from "./route.ts";
 import { isPositionRefused } from "./stored_range.ts";
@@ -24,6 +25,9 @@ const MAX_CACHED_ROUTES = 20_000;
  */
 const BATCH_BYTES = 32 * 1024;
 
+/** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
+export const CLOCK_TOLERANCE_MS = 2000;
+
 /** One attempt to read the bus. */
 interface Source {
   readonly stop: AbortController;
@@ -32,6 +36,8 @@ interface Source {
   /** The routes that the selection has, each with the answer of the bus. */
   readonly selected: Map<Route, Promise<unknown>>;
   selection?: Selection | undefined;
+  /** The routes that wait until the router has read up to a time, or all that the selection has. */
+  readonly waiting: { readonly until: string; resolve(): void }[];
 }
 
 /** The routes of a server. It reads the bus while there are any. */
@@ -43,6 +49,8 @@ export class Router {
   readonly #bus: RawBus;
   readonly #routes = new Set<Route>();
   readonly #index = new RouteIndex(MAX_CACHED_ROUTES);
+  /** Whether the router reads only some events, and its positions also pass the others. */
+  readonly #skipsEvents: boolean;
   #source: Source | undefined;
   /** Whether the router has yet to read the events since a failure. They are not for new routes. */
   #isRecovering = false;
@@ -50,6 +58,7 @@ export class Router {
 
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
+    this.#skipsEvents = bus.capabilities.select && canResume;
     this.backlog = Tap.find(bus)?.backlog ?? new Backlog(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
   }
 
@@ -63,8 +72,39 @@ export class Router {
     const source = this.#source ??= this.#start();
     this.#routes.add(route);
     if (this.#isRecovering) await source.ready.promise;
+    if (!this.#skipsEvents) this.#begin(route);
+    await this.#select(source, route);
+    if (!this.#skipsEvents) return;
+    await this.#passSkippedEvents(source);
+    this.#begin(route);
+  }
+
+  #begin(route: Route): void {
     route.start ??= this.mark;
     this.resume([route]);
+  }
+
+  /**
+   * Moves the mark past the events that the bus has skipped before it had a new route's filters. Otherwise a new
+   * subscription would read these later, and a stored session would take them for live ones, and miss them.
+   */
+  #passSkippedEvents(source: Source): Promise<void> | undefined {
+    if (source.selection === undefined || source.stop.signal.aborted) return undefined;
+    return new Promise((resolve) => {
+      source.waiting.push({ until: formatEpochMs(Date.now() + CLOCK_TOLERANCE_MS), resolve });
+      this.#checkCaughtUp(source);
+    });
+  }
+
+  #checkCaughtUp(source: Source): void {
+    const { selection, waiting } = source;
+    if (waiting.length === 0 || !selection?.caughtUp) return;
+    const { position } = selection;
+    if (position !== this.mark.position) this.mark = { ...this.mark, count: this.mark.count + 1, position };
+    endWaits(source);
+  }
+
+  async #select(source: Source, route: Route): Promise<void> {
     const selection = await source.ready.promise;
     if (selection === undefined || !this.#routes.has(route)) return;
     const adding = source.selected.get(route) ?? Promise.all(route.filters.filters.map((text) => selection.add(text)));
@@ -104,7 +144,9 @@ export class Router {
   }
 
   #start(): Source {
-    const source: Source = { stop: new AbortController(), ready: Promise.withResolvers(), selected: new Map() };
+    const stop = new AbortController();
+    const source: Source = { stop, ready: Promise.withResolvers(), selected: new Map(), waiting: [] };
+    stop.signal.addEventListener("abort", () => endWaits(source));
     runForAll(() => this.#follow(source)).catch((error) => {
       if (this.#source === source) this.#fail(error);
       source.stop.abort();
@@ -127,7 +169,8 @@ export class Router {
     const options = this.#createOptions(signal);
     const after = this.mark.position;
     // A selection cannot begin at a position.
-    source.selection = bus.capabilities.select && after === undefined ? bus.select(options) : undefined;
+    const onIdle = () => this.#checkCaughtUp(source);
+    source.selection = bus.capabilities.select && after === undefined ? bus.select({ ...options, onIdle }) : undefined;
     const events = source.selection ??
       bus.subscribe(">", { ...options, from: after === undefined ? "now" : { after } });
     await events.ready;
@@ -166,10 +209,12 @@ export class Router {
   async #routeNext(events: RawSubscription, signal: AbortSignal): Promise<boolean> {
     const { value: event } = await events.next();
     if (event === undefined || signal.aborted) return false;
-    if (events === this.#source?.selection) this.mark.nextSelectedTime = event.time;
     const { position } = events;
     const queued = new QueuedEvent(event);
     this.#route(queued, position);
+    // A busy router may never catch up.
+    const waiting = this.#source?.waiting ?? [];
+    while (waiting.length > 0 && waiting[0].until < event.time) waiting.shift()?.resolve();
     // If the router fell behind on a bus without positions, all clients would miss events.
     if (position === undefined || (this.#batchBytes += queued.bytes) < BATCH_BYTES) return true;
     this.#batchBytes = 0;
@@ -202,6 +247,10 @@ export class Router {
     const routes = topics?.flatMap((topic) => this.#index.match(topic)) ?? this.#routes;
     for (const feed of listFeeds(routes)) feed.options.onMissed(error);
   }
+}
+
+function endWaits({ waiting }: Source): void {
+  for (const { resolve } of waiting.splice(0)) resolve();
 }
 
 function deselect({ selected, selection }: Source, route: Route): void {

@@ -3,14 +3,20 @@
  *
  * @module
  */
-import type { StartPosition } from "../../core/bus/position/position.ts";
-import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
+import type { SessionName } from "../../core/bus/sessions.ts";
 import type { RawEvent } from "../../core/event/event.ts";
-import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
-import type { Feed, FeedOptions, RouteLease } from "./feed.ts";
+import type { Delivery } from "./delivery.ts";
+import type { Feed, RouteLease } from "./feed.ts";
+import { ReceivedMessages } from "./received_messages.ts";
 import type { Mark, Route } from "./route.ts";
 import type { SessionProducer } from "./session_producer.ts";
+import type { Share } from "./share.ts";
+
+/** Returns the name of a session. Clients with other tokens cannot take it over. The name in a token has no space. */
+export function formatSessionName({ user, client }: SessionName): string {
+  return `${user} ${client}`;
+}
 
 /** Options of a subscription, by their names in the standard. */
 export interface SubscriptionOptions {
@@ -26,6 +32,8 @@ export interface SubscriptionOptions {
 
 /** A topic filter that a client has subscribed to. */
 export interface SessionSubscription extends RouteLease {
+  /** Set for a shared subscription. */
+  readonly share?: Share;
   /** The options of the last SUBSCRIBE. */
   options: SubscriptionOptions;
   /** The request for the retained messages, until the client has received them. */
@@ -47,38 +55,10 @@ export interface RetainedRequest {
   lastExact?: Pick<RawEvent, "id" | "time"> | undefined;
 }
 
-/** The flags of a message, and where the bus has its event. */
-export interface Delivery {
-  readonly qos: Mqtt.QoS;
-  readonly retain: boolean;
-  /** The identifiers of all subscriptions that match, if they have any. */
-  readonly subscriptionIdentifier: number[] | undefined;
-  readonly event: Pick<RawEvent, "id" | "time" | "topic">;
-  /** A position before the event. */
-  readonly from: StartPosition;
-  /** Receives the gap if the event has been removed. */
-  readonly onMissed: FeedOptions["onMissed"];
-  /** The event itself, if the bus cannot return it again. */
-  readonly cached?: CachedEvent;
-}
-
-/** An event that the server keeps until a client has acknowledged it, or the memory is needed. */
-export class CachedEvent implements MemoryOwner {
-  /** The event, until it is dropped. */
-  event: RawEvent | undefined;
-  readonly #memory: SendBufferBudget;
-
-  /** @param memory the budget that the event's bytes are charged to, once for all sessions and connections */
-  constructor(event: RawEvent, memory: SendBufferBudget) {
-    this.event = event;
-    this.#memory = memory;
-    memory.reserve(event.payload, estimateQueuedBytes(event), this);
-  }
-
-  drop(): void {
-    if (this.event !== undefined) this.#memory.release(this.event.payload, this);
-    this.event = undefined;
-  }
+/** A message that a client has yet to acknowledge. */
+export interface SentMessage extends Delivery {
+  /** The shared subscription that it has come from. */
+  readonly share?: Share | undefined;
 }
 
 /** The copy of a session that its bus stores. */
@@ -97,16 +77,12 @@ export class MqttSession {
   feed: Feed | undefined;
   /** The subscriptions by topic filter. */
   readonly subscriptions = new Map<string, SessionSubscription>();
-  /**
-   * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
-   * send them again until it releases them.
-   */
-  readonly awaitingPubrel = new Map<number, Promise<unknown>>();
+  readonly awaitingPubrel = new ReceivedMessages();
   /**
    * The messages that the client has yet to acknowledge, by their identifiers, the oldest first. One of quality 2 is
    * `"released"` from its PUBREC to its PUBCOMP.
    */
-  readonly inFlight = new Map<number, Delivery | "released">();
+  readonly inFlight = new Map<number, SentMessage | "released">();
   /** The identifier of the last message to the client. */
   lastPacketId = 0;
   /** Whether the events of the client must name it, so that its subscriptions can leave them out. */
@@ -136,10 +112,20 @@ export class MqttSession {
   /** Records that a message in flight is not sent again. With `"released"`, its identifier stays in use. */
   settle(id: number, state?: "released"): void {
     const delivery = this.inFlight.get(id);
-    if (typeof delivery === "object") delivery.cached?.drop();
+    if (typeof delivery === "object") {
+      delivery.cached?.drop();
+      delivery.share?.inFlight.delete(delivery);
+    }
     if (state === undefined) this.inFlight.delete(id);
     else this.inFlight.set(id, state);
     this.storage?.markChanged();
+  }
+
+  /** Leaves the shared messages with quality of service 1 to the other clients. Call it when the connection ends. */
+  passOnSharedMessages(): void {
+    for (const [id, sent] of this.inFlight) {
+      if (sent !== "released" && sent.share?.takeBack(sent)) this.inFlight.delete(id);
+    }
   }
 
   /** Removes all subscriptions and messages in flight. */

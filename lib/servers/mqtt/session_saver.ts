@@ -1,18 +1,21 @@
 /**
- * Saves the sessions of connected clients. A change that a packet confirms is synced before that packet is written. The
- * progress of messages with quality of service 1 is saved periodically, without a sync: after a kill, the client only
- * gets some of them again.
+ * Saves the sessions of connected clients, and their shared subscriptions. A change that a packet confirms is urgent:
+ * it is synced before that packet is written. The progress of messages with quality of service 1 is saved periodically,
+ * without a sync: after a kill, the client only gets some of them again.
+ *
+ * Two rules keep the stored copies right:
+ *
+ * - Each transaction has all urgent changes. A shared message with quality of service 2 makes its session and its share
+ *   urgent, so the bus never has one without the other.
+ * - A change stays pending until the store has confirmed it. So a failure has nothing to undo.
  *
  * @module
  */
-import type { SessionChange, SessionName, SessionServer } from "../../core/bus/sessions.ts";
+import type { SessionChange, SessionServer } from "../../core/bus/sessions.ts";
 import { runForAll } from "../../platform/async/fair_share.ts";
-import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
-import type { MqttSession, SessionStorage } from "./session.ts";
-import type { SessionProducer } from "./session_producer.ts";
-import { formatState, toStoredSubscription } from "./session_state.ts";
-import type { SessionOwner } from "./sessions.ts";
-import type { SharedFeeds } from "./shared_feeds.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
+import type { Share } from "./share.ts";
+import type { Shares, ShareStorage } from "./shares.ts";
 
 /**
  * Minimum number, and share, of the changed sessions in a periodic save. To save a thousand busy ones each second would
@@ -20,133 +23,119 @@ import type { SharedFeeds } from "./shared_feeds.ts";
  */
 const [MIN_PERIODIC_COUNT, PERIODIC_SHARE] = [100, 0.1];
 
-/** The hold of a connection on the stored copy of its session. */
-export interface SessionLease extends SessionName {
-  readonly lease: string;
-  readonly owner: SessionOwner;
-  readonly session: MqttSession;
-  readonly producer: SessionProducer;
-  /** The filters whose subscriptions have changed since the last save. */
-  readonly changedFilters: Set<string>;
-  /** Set once the connection has closed. */
-  release?: SessionChange["release"];
-  /** Whether a save has found that another connection or an operator has taken the session. */
-  isLost?: boolean;
+/** The session of a connection, as the saver uses it. */
+export interface SavedSession {
+  /** Returns the changes that the store has not confirmed, and a function that takes the store's answer to them. */
+  draftChange(): { readonly change: SessionChange; confirm(isOwner: boolean): void };
 }
 
-/** The next transaction. */
-interface Batch {
-  /** The sessions that wait for the disk. */
-  readonly urgent: Set<SessionLease>;
-  /** Whether it is a periodic save. */
-  isPeriodic: boolean;
-  readonly saved: Promise<void>;
+/** Items with unsaved changes, the one that has waited longest first. */
+export class PendingSet<Item> {
+  /** The number of each item's last change. */
+  readonly #versions = new Map<Item, number>();
+  #version = 0;
+
+  get size(): number {
+    return this.#versions.size;
+  }
+
+  add(item: Item): void {
+    this.#versions.set(item, ++this.#version);
+  }
+
+  /**
+   * Returns some items, and a function that removes those that have not changed again. The others move to the end.
+   *
+   * @param others further items to return
+   */
+  draft(limit: number = Infinity, others: readonly Item[] = []): { readonly items: readonly Item[]; confirm(): void } {
+    const items = [...new Set([...others, ...this.#versions.keys().take(limit)])];
+    const drafted = this.#version;
+    const confirm = () => {
+      for (const item of items) {
+        const version = this.#versions.get(item) ?? 0;
+        this.#versions.delete(item);
+        if (version > drafted) this.#versions.set(item, version);
+      }
+    };
+    return { items, confirm };
+  }
 }
 
 /** The saves of one server. One transaction runs at a time, and has all the saves that have waited for it. */
-export class SessionSaver {
+export class SessionSaver implements ShareStorage {
   readonly #store: SessionServer;
-  readonly #sharedFeeds: SharedFeeds;
-  readonly #changed = new Set<SessionLease>();
-  /** The last changes of closed connections, whose save has failed. Their wills wait for it. */
-  #unsaved: SessionChange[] = [];
-  #next: Batch | undefined;
-  #running: Promise<void> = Promise.resolve();
+  readonly #shares: Shares;
+  readonly #urgentSessions = new PendingSet<SavedSession>();
+  readonly #changedSessions = new PendingSet<SavedSession>();
+  readonly #urgentShares = new PendingSet<Share>();
+  readonly #transactions = new SingleFlight();
 
-  constructor(store: SessionServer, sharedFeeds: SharedFeeds) {
+  constructor(store: SessionServer, shares: Shares) {
     this.#store = store;
-    this.#sharedFeeds = sharedFeeds;
+    this.#shares = shares;
   }
 
-  /** Returns the object through which a session saves itself. */
-  createStorage(lease: SessionLease): SessionStorage {
-    return {
-      producer: lease.producer,
-      markChanged: (filter) => {
-        if (lease.release === undefined) this.#changed.add(lease);
-        if (filter !== undefined) lease.changedFilters.add(filter);
-      },
-      save: async () => {
-        await this.save(lease);
-        if (lease.isLost) throw new MqttError(Reason.sessionTakenOver, "the session was taken over, or deleted");
-      },
-    };
+  /** Lets a periodic save include a session. */
+  markChanged(session: SavedSession): void {
+    this.#changedSessions.add(session);
   }
 
-  /** Resolves once a session is on the disk, or is known to be lost. */
-  save(lease: SessionLease): Promise<void> {
-    const batch = this.#findBatch();
-    batch.urgent.add(lease);
-    return batch.saved;
+  /** Resolves once a session is on the disk, with the changes of the current task, or is known to be lost. */
+  saveSession(session: SavedSession): Promise<void> {
+    this.#urgentSessions.add(session);
+    return this.#save("urgent");
   }
 
-  /** The sessions whose connections have ended, if that has yet to be saved. */
-  get unsaved(): readonly SessionName[] {
-    return this.#unsaved;
+  includeShare(share: Share): void {
+    this.#urgentShares.add(share);
   }
 
-  /** Saves the shared subscriptions, and the sessions that have waited longest, without a sync. */
+  saveShare(share: Share): Promise<void> {
+    this.includeShare(share);
+    return this.#save("urgent");
+  }
+
+  async readShare(name: string): Promise<string | undefined> {
+    await this.#save("urgent");
+    return await this.#store.readShare(name);
+  }
+
+  /** Also saves the shared subscriptions that have changed, and the sessions that have waited longest. */
   saveProgress(): Promise<void> {
-    const batch = this.#findBatch();
-    batch.isPeriodic = true;
-    return batch.saved;
+    return this.#save("periodic");
   }
 
-  #findBatch(): Batch {
-    if (this.#next !== undefined) return this.#next;
-    const saved = runForAll(() => this.#running.then(() => this.#commit(batch)));
-    const batch: Batch = { urgent: new Set(), isPeriodic: false, saved };
-    this.#running = saved.catch(() => {});
-    return this.#next = batch;
+  #save(kind: "urgent" | "periodic"): Promise<void> {
+    return this.#transactions.runShared(kind, () => runForAll(() => this.#commit(kind === "periodic")));
   }
 
-  async #commit({ urgent, isPeriodic }: Batch): Promise<void> {
-    this.#next = undefined;
-    const hasShares = isPeriodic || urgent.values().some((lease) => this.#hasShares(lease));
-    const count = isPeriodic ? Math.max(MIN_PERIODIC_COUNT, PERIODIC_SHARE * this.#changed.size) : 0;
-    // The position of a shared subscription passes the messages of all its clients, so it must not be saved without them.
-    const isDue = (lease: SessionLease, index: number) => index < count || (hasShares && this.#hasShares(lease));
-    const leases = [...new Set([...urgent, ...hasShares ? this.#changed.values().filter(isDue) : []])];
-    for (const lease of leases) this.#changed.delete(lease);
-    const changes = [...leases.map(takeChange), ...this.#unsaved.splice(0)];
-    const named = changes.flatMap(({ subscriptions }) => subscriptions.flatMap(({ share }) => share ?? []));
-    const shares = hasShares ? this.#sharedFeeds.takePositions(named) : new Map();
-    if (changes.length === 0 && shares.size === 0) return;
-    try {
-      const results = await this.#store.save(changes, shares, urgent.size > 0);
-      for (const lease of leases.filter((_, index) => !results[index])) {
-        lease.isLost = true;
-        lease.owner.takeOver();
-      }
-    } catch (error) {
-      this.#unsaved = changes.filter(({ release }) => release !== undefined);
-      for (const [index, lease] of leases.entries()) {
-        const { subscriptions, unsubscribed, release } = changes[index];
-        for (const filter of [...unsubscribed, ...subscriptions.map(({ filter }) => filter)]) {
-          lease.changedFilters.add(filter);
-        }
-        if (release === undefined && lease.release === undefined) this.#changed.add(lease);
-      }
-      throw error;
+  async #commit(isPeriodic: boolean): Promise<void> {
+    const count = Math.max(MIN_PERIODIC_COUNT, Math.ceil(PERIODIC_SHARE * this.#changedSessions.size));
+    const urgent = this.#urgentSessions.draft();
+    const changed = this.#changedSessions.draft(isPeriodic ? count : 0, urgent.items);
+    const urgentShares = this.#urgentShares.draft();
+    const sessions = changed.items.map((session) => session.draftChange());
+    const states = new Map([
+      ...formatStates(urgentShares.items),
+      ...formatStates(isPeriodic ? this.#shares.values() : []).filter(([share, state]) => state !== share.savedState),
+    ]);
+    if (sessions.length + states.size > 0) {
+      const results = await this.#store.save(
+        sessions.map(({ change }) => change),
+        new Map(states.entries().map(([{ name }, state]) => [name, state])),
+        urgent.items.length + urgentShares.items.length > 0,
+      );
+      for (const [index, { confirm }] of sessions.entries()) confirm(results[index]);
     }
-  }
-
-  #hasShares({ session: { subscriptions } }: SessionLease): boolean {
-    return this.#sharedFeeds.hasFeeds &&
-      subscriptions.values().some(({ route }) => route.filters.shareName !== undefined);
+    for (const [share, state] of states) share.savedState = state;
+    for (const { confirm } of [changed, urgent, urgentShares]) confirm();
   }
 }
 
-function takeChange({ user, client, lease, session, producer, changedFilters, release }: SessionLease): SessionChange {
-  const filters = [...changedFilters];
-  changedFilters.clear();
-  return {
-    user,
-    client,
-    lease,
-    state: formatState(session, producer),
-    subscriptions: filters.flatMap((filter) => session.subscriptions.get(filter) ?? []).map(toStoredSubscription),
-    unsubscribed: filters.filter((filter) => !session.subscriptions.has(filter)),
-    release,
-  };
+function formatStates(shares: Iterable<Share>): [Share, string][] {
+  return [...shares].flatMap((share) => {
+    const state = share.isStored ? share.formatState() : undefined;
+    return state === undefined ? [] : [[share, state]];
+  });
 }

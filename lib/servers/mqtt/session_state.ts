@@ -9,11 +9,11 @@ import type { StoredSession, StoredSubscription } from "../../core/bus/sessions.
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
 import type { ClientHost } from "./connected_client.ts";
+import type { Delivery } from "./delivery.ts";
 import { Feed } from "./feed.ts";
 import type { Mark, Route } from "./route.ts";
-import type { Delivery, MqttSession, RetainedRequest, SessionSubscription, SubscriptionOptions } from "./session.ts";
+import type { MqttSession, RetainedRequest, SessionSubscription, SubscriptionOptions } from "./session.ts";
 import type { ProducerState, SessionProducer } from "./session_producer.ts";
-import { formatShareName } from "./shared_feeds.ts";
 import { createFeedOptions } from "./subscriber.ts";
 
 /** A route whose events do not simply begin at the position of its feed. Its marks are indexes of `positions`. */
@@ -56,8 +56,10 @@ export function formatState(session: MqttSession, producer: SessionProducer): st
   const state: SessionState = {
     ...feed === undefined ? { positions: [], routes: [] } : describeFeed(feed),
     retained,
-    inFlight: [...inFlight],
-    received: [...awaitingPubrel.keys().filter((id) => !producer.isUnsettled(id))],
+    inFlight: [...inFlight]
+      .filter(([, sent]) => sent === "released" || !sent.share?.inFlight.has(sent))
+      .map(([id, sent]) => [id, sent === "released" ? sent : { ...sent, share: undefined }]),
+    received: [...awaitingPubrel.listIds().filter((id) => !producer.isUnsettled(id))],
     producer: producer.toState(),
     lastPacketId,
     hasUsedNoLocal,
@@ -90,14 +92,9 @@ function describeFeed(feed: Feed): Pick<SessionState, "positions" | "routes"> {
 }
 
 /** Returns the stored form of a subscription. */
-export function toStoredSubscription({ route: { text, filters }, options }: SessionSubscription): StoredSubscription {
-  const state: SubscriptionState = { ...options, filterCount: filters.filters.length };
-  const isKeptShare = filters.shareName !== undefined && options.qos > 0;
-  return {
-    filter: text,
-    options: JSON.stringify(state),
-    share: isKeptShare ? formatShareName(text, filters) : undefined,
-  };
+export function toStoredSubscription({ route, options, share }: SessionSubscription): StoredSubscription {
+  const state: SubscriptionState = { ...options, filterCount: route.filters.filters.length };
+  return { filter: route.text, options: JSON.stringify(state), share: options.qos > 0 ? share?.name : undefined };
 }
 
 /**
@@ -112,7 +109,7 @@ export async function restoreSession(
   host: ClientHost,
   client: string,
 ): Promise<void> {
-  const { router, sharedFeeds } = host;
+  const { router, shares } = host;
   const feedOptions = createFeedOptions(host, client);
   const feed = session.feed = new Feed(feedOptions);
   // These marks come before all that the router has made.
@@ -130,13 +127,14 @@ export async function restoreSession(
     const filters = narrowFilters(filter, filterCount);
     const isShared = filters.shareName !== undefined;
     const lease = isShared
-      ? sharedFeeds.acquire(filter, filters, createFeedOptions(host, filter))
+      ? shares.acquire(filter, filters, createFeedOptions(host, filter))
       : feed.createRoute(filter, filters);
     const subscription: SessionSubscription = { ...lease, options };
     session.subscriptions.set(filter, subscription);
     const { route } = lease;
     const { start = 0, isKept = false } = routeStates.get(filter) ?? {};
     if (options.qos > 0 || isKept) route.keptUntil = options.qos > 0 ? Infinity : router.mark.count;
+    if (subscription.share !== undefined) subscription.share.isStored ||= options.qos > 0;
     if (isShared) continue;
     route.start = marks.at(start);
     await router.add(route);
@@ -160,7 +158,7 @@ export async function restoreSession(
   for (const [id, delivery] of state.inFlight) {
     session.inFlight.set(id, delivery === "released" ? delivery : { ...delivery, onMissed: feedOptions.onMissed });
   }
-  for (const id of state.received) session.awaitingPubrel.set(id, Promise.resolve());
+  for (const id of state.received) session.awaitingPubrel.add(id);
   session.lastPacketId = state.lastPacketId;
   session.hasUsedNoLocal = state.hasUsedNoLocal;
 }

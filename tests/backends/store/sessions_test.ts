@@ -1,199 +1,23 @@
-/** The stored sessions of MQTT clients, as servers and operators use them: leases, lifetimes, wills and shares. */
+/** The stored sessions of MQTT clients in SQLite: the rules of all stores, and when they are synced. */
 import assert from "node:assert/strict";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import type { SessionChange, SessionRequest, SessionServer, SessionStore } from "../../../lib/core/bus/sessions.ts";
-import { secondsLater } from "../../support/clock.ts";
+import type { SessionServer, SessionStore } from "../../../lib/core/bus/sessions.ts";
 import { assertOrder, recordSteps } from "../../support/disk_steps.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { connect, createChange, createRequest, save, testSessionRules, WILL } from "./sessions_suite.ts";
 import { WatchedDisk } from "./watched_disk.ts";
-
-const HOUR_SECONDS = 3600;
-const WILL = { event: "offline", delayMs: 0 };
-const DELAYED_WILL = { ...WILL, delayMs: HOUR_SECONDS * 1000 };
-const SHARED = { filter: "$share/s/a", options: "", share: "s" };
-
-type Fields = Partial<SessionRequest>;
-
-/** Returns the request of a new connection, by default for a session of two hours. */
-function createRequest(fields: Fields = {}): SessionRequest {
-  const session = { user: "ann", client: "door", lifetimeMs: 2 * HOUR_SECONDS * 1000, maxSessions: 10 };
-  return { ...session, lease: crypto.randomUUID(), isClean: false, will: undefined, ...fields };
-}
-
-function createChange(request: SessionRequest, fields: Partial<SessionChange> = {}): SessionChange {
-  return { ...request, state: "saved", subscriptions: [], unsubscribed: [], ...fields };
-}
-
-async function connect(server: SessionServer, fields?: Fields): Promise<SessionRequest> {
-  const request = createRequest(fields);
-  assert.notEqual(await server.open(request), "full");
-  return request;
-}
-
-/** Returns whether the connection still had its session. */
-async function save(server: SessionServer, request: SessionRequest, fields?: Partial<SessionChange>): Promise<boolean> {
-  return (await server.save([createChange(request, fields)], new Map(), false))[0];
-}
-
-/** Connects and disconnects. */
-async function sleep(server: SessionServer, fields?: Fields): Promise<SessionRequest> {
-  const request = await connect(server, fields);
-  await save(server, request, { release: request });
-  return request;
-}
-
-/** Returns the clients whose wills a sweep finds due. */
-async function sweepAfter(hours: number, server: SessionServer): Promise<string[]> {
-  using _ = secondsLater(hours * HOUR_SECONDS);
-  return (await server.sweep()).map(({ client }) => client).sort();
-}
 
 /** Runs a test on a SQLite bus. A directory has the same tables. */
 function test(name: string, run: (server: SessionServer, sessions: SessionStore) => Promise<void>): void {
   Deno.test(name, async () => {
     using directory = temporaryDirectory();
     await using bus = new SqliteBus(`${directory.path}/bus.db`);
-    using server = bus.sessions.addServer();
+    await using server = await bus.sessions.addServer();
     await run(server, bus.sessions);
   });
 }
 
-test("a session resumes with its last state and subscriptions", async (server) => {
-  const request = await connect(server);
-  await save(server, request, { subscriptions: ["a", "b", "c"].map((filter) => ({ filter, options: "old" })) });
-  await save(server, request, { state: "last", subscriptions: [{ filter: "b", options: "new" }], unsubscribed: ["c"] });
-  assert.deepEqual(await server.open(createRequest()), {
-    state: "last",
-    subscriptions: [{ filter: "a", options: "old" }, { filter: "b", options: "new" }],
-  });
-});
-
-test("a session resumes only within its lifetime, even before a sweep", async (server) => {
-  for (
-    const [hours, lifetimeMs, isNew] of [[0.5, 3_600_000, false], [2, 3_600_000, true], [1e5, Infinity, false]] as const
-  ) {
-    const { client } = await sleep(server, { client: `after ${hours} hours`, lifetimeMs });
-    using _ = secondsLater(hours * HOUR_SECONDS);
-    assert.equal(await server.open(createRequest({ client })) === "new", isNew, client);
-  }
-});
-
-test("a session starts empty after a clean start, or after a connection without a lifetime", async (server) => {
-  for (const [first, second] of [[{}, { isClean: true }], [{ lifetimeMs: 0, will: WILL }, {}]]) {
-    await save(server, await connect(server, first), { subscriptions: [SHARED] });
-    assert.equal(await server.open(createRequest(second)), "new");
-    assert.deepEqual(await server.open(createRequest()), { state: undefined, subscriptions: [] });
-  }
-});
-
-test("a save changes nothing once its connection has lost or released the session", async (server) => {
-  const [lost, released] = [await connect(server), await sleep(server, { client: "lamp" })];
-  const changes = [
-    createChange(await connect(server)),
-    ...[lost, released].map((it) => createChange(it, { state: "" })),
-  ];
-  assert.deepEqual(await server.save(changes, new Map(), false), [true, false, false]);
-  for (const { client } of [lost, released]) {
-    assert.deepEqual(await server.open(createRequest({ client })), { state: "saved", subscriptions: [] });
-  }
-});
-
-test("a user's limit refuses only a further session that outlasts its connection", async (server) => {
-  const isFull = async (fields: Fields) => await server.open(createRequest({ maxSessions: 1, ...fields })) === "full";
-  const brief = { lifetimeMs: 0, will: WILL };
-  assert.equal(await isFull({ client: "lamp", ...brief }), false);
-  for (const fields of [{}, {}, { isClean: true }, { user: "bob" }, { client: "bell", ...brief }]) {
-    assert.equal(await isFull(fields), false, JSON.stringify(fields));
-  }
-  for (const client of ["new", "lamp"]) assert.equal(await isFull({ client }), true, client);
-});
-
-test("a share keeps its position only while a session subscribes to it", async (server) => {
-  const requests = [await connect(server), await connect(server, { client: "lamp" })];
-  const changes = requests.map((request) => createChange(request, { subscriptions: [SHARED] }));
-  await server.save(changes, new Map([["s", "7"], ["unused", "8"]]), false);
-  assert.equal(await server.readShare("unused"), undefined);
-  for (const request of requests) {
-    assert.equal(await server.readShare("s"), "7");
-    await save(server, request, { unsubscribed: [SHARED.filter] });
-  }
-  assert.equal(await server.readShare("s"), undefined);
-});
-
-test("a will is due after its delay, or when its session ends", async (server) => {
-  await connect(server, { client: "connected", will: WILL });
-  await sleep(server, { client: "delayed", will: DELAYED_WILL, lifetimeMs: Infinity });
-  await sleep(server, { client: "ended", will: DELAYED_WILL, lifetimeMs: 0 });
-  assert.deepEqual(await sweepAfter(0, server), ["ended"]);
-  assert.deepEqual(await sweepAfter(1.5, server), ["delayed", "ended"]);
-});
-
-test("the end of a connection replaces the will and the lifetime of its start", async (server, sessions) => {
-  await save(server, await connect(server, { will: WILL }), { release: { lifetimeMs: 0, will: undefined } });
-  assert.deepEqual([await sessions.list(), await sweepAfter(0, server)], [[], []]);
-});
-
-test("a returning client finds its last will due, unless it resumes within the delay", async (server) => {
-  const isDue = async (fields?: Fields) => await server.findDueWill(createRequest(fields)) !== undefined;
-  await connect(server, { client: "lamp", will: WILL });
-  await sleep(server, { will: DELAYED_WILL });
-  assert.deepEqual([await isDue({ client: "lamp" }), await isDue({ isClean: true }), await isDue()], [
-    true,
-    true,
-    false,
-  ]);
-  using _ = secondsLater(1.5 * HOUR_SECONDS);
-  assert.equal(await isDue(), true);
-});
-
-test("a session that resumes neither expires nor has a due will", async (server, sessions) => {
-  await sleep(server, { will: DELAYED_WILL });
-  await connect(server, { will: DELAYED_WILL });
-  assert.deepEqual(await sweepAfter(3, server), []);
-  assert.deepEqual(await sessions.list(), [{ user: "ann", client: "door", filters: [] }]);
-});
-
-test("deleting a published will spares the will of a later connection", async (server) => {
-  const first = await sleep(server, { will: WILL });
-  const second = await sleep(server, { will: WILL });
-  await server.deleteWill({ ...first, ...WILL });
-  assert.deepEqual(await sweepAfter(0, server), ["door"]);
-  await server.deleteWill({ ...second, ...WILL });
-  assert.deepEqual(await sweepAfter(0, server), []);
-});
-
-test("a sweep deletes only the sessions that have expired", async (server, sessions) => {
-  const [expired, kept] = [await sleep(server), await sleep(server, { client: "lamp", lifetimeMs: 1e9 })];
-  await sweepAfter(3, server);
-  assert.deepEqual([await sessions.delete(expired), await sessions.delete(kept)], [false, true]);
-});
-
-test("a sweep returns the wills of another server only once that is dead", async (server, sessions) => {
-  {
-    using other = sessions.addServer();
-    await connect(other, { client: "connected", will: WILL });
-    await sleep(other, { client: "offline", will: DELAYED_WILL });
-    assert.deepEqual(await sweepAfter(1.5, server), []);
-  }
-  assert.deepEqual(await sweepAfter(1.5, server), ["connected", "offline"]);
-});
-
-test("the list has the lasting sessions by name, without the expired ones", async (server, sessions) => {
-  await sleep(server, { user: "bob", client: "bell", lifetimeMs: Infinity });
-  await save(server, await connect(server), { subscriptions: [SHARED] });
-  await sleep(server, { client: "expired" });
-  await connect(server, { client: "brief", lifetimeMs: 0, will: WILL });
-  using _ = secondsLater(3 * HOUR_SECONDS);
-  const rows = (await sessions.list()).map(({ client, filters, disconnected }) => [client, filters, !disconnected]);
-  assert.deepEqual(rows, [["door", [SHARED.filter], true], ["bell", [], false]]);
-});
-
-test("the list shows the client of a dead server as offline, even before a sweep", async (server, sessions) => {
-  const { lifetimeMs } = await connect(server);
-  server[Symbol.dispose]();
-  const [{ disconnected = "", expires = "" }] = await sessions.list();
-  assert.equal(Date.parse(expires) - Date.parse(disconnected), lifetimeMs);
-});
+testSessionRules(test);
 
 test("each change of a session is synced, except a save that asks for no sync", async (server, sessions) => {
   await connect(server, { client: "first" });
@@ -201,14 +25,16 @@ test("each change of a session is synced, except a save that asks for no sync", 
   const request = await connect(server, { will: WILL });
   await save(server, request);
   await server.save([createChange(request, { release: request })], new Map(), true);
-  await server.deleteWill({ ...request, ...WILL });
+  await server.deleteWill(request);
   await sessions.delete(request);
   assert.deepEqual(disk.commits, ["synced", "not synced", "synced", "synced", "synced"]);
 });
 
-test("a connection without a lifetime or a will writes nothing", async (server) => {
+test("a connection without a lifetime or a will needs neither a sync nor room", async (server) => {
   await connect(server, { client: "first" });
   using disk = new WatchedDisk();
+  assert.equal(await server.open(createRequest({ lifetimeMs: 0 })), "new");
+  assert.deepEqual(disk.commits, ["not synced"]);
   disk.plan("no memory", [true]);
   assert.equal(await server.open(createRequest({ lifetimeMs: 0 })), "new");
 });
@@ -217,7 +43,7 @@ Deno.test("a directory syncs its index before a synced save, whose positions ref
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   assert(bus.sessions !== undefined);
-  using server = bus.sessions.addServer();
+  await using server = await bus.sessions.addServer();
   await bus.publish("a", "");
   await using subscription = bus.subscribe("a", { from: "start" });
   await subscription.next();

@@ -12,12 +12,12 @@ export interface Mosquitto extends AsyncDisposable {
 }
 
 /** Starts a broker, with further lines for its configuration, and waits until it accepts connections. */
-export async function startMosquitto(settings = ""): Promise<Mosquitto> {
+export async function startMosquitto(settings = "", program = "mosquitto"): Promise<Mosquitto> {
   const port = await freePort();
   using directory = temporaryDirectory();
   const file = `${directory.path}/mosquitto.conf`;
   Deno.writeTextFileSync(file, `listener ${port} 127.0.0.1\nallow_anonymous true\n${settings}\n`);
-  const child = new Deno.Command("mosquitto", { args: ["-c", file], stdout: "null", stderr: "null" }).spawn();
+  const child = new Deno.Command(program, { args: ["-c", file], stdout: "null", stderr: "null" }).spawn();
   await until("mosquitto", () => isPortListening(port));
   return {
     port,

@@ -25,6 +25,8 @@ const DYING = {
 interface Copy {
   readonly from: "dir" | "sqlite";
   readonly to?: "dir" | "sqlite";
+  /** Starts the server of a new bus that is not a file. The script finds its address in `$NEW`. */
+  readonly startServer?: () => Promise<AsyncDisposable & { url(): string }>;
   readonly script: string;
   /** Whether the server and its clients go on during the copy. */
   readonly isLive?: boolean;
@@ -41,11 +43,13 @@ async function readUpToEnd(client: PacketClient, topic: string): Promise<string[
 }
 
 /** Registers the test for one way to copy a bus. */
-export function testCopy(name: string, { from, to = from, script, isLive, losesPositions }: Copy): void {
+export function testCopy(name: string, { from, to = from, startServer, script, isLive, losesPositions }: Copy): void {
   Deno.test(`sessions keep their messages, shares and wills after ${name}`, async () => {
     using directory = temporaryDirectory();
+    await using server = await startServer?.();
+    const NEW = server?.url() ?? `${to}:${directory.path}/new`;
     const copy = async () => {
-      const { code, stderr } = await shell(script, { cwd: directory.path });
+      const { code, stderr } = await shell(script, { cwd: directory.path, env: { NEW } });
       assert.equal(code, 0, stderr);
     };
     {
@@ -75,7 +79,7 @@ export function testCopy(name: string, { from, to = from, script, isLive, losesP
     if (!isLive) await copy();
 
     const logged: string[] = [];
-    await using bus = await openRawBus(`${to}:${directory.path}/new`);
+    await using bus = await openRawBus(NEW);
     await using served = await serveMqtt(bus, { port: 0, log: (line) => logged.push(line) });
     using device = await PacketClient.connect(served.url, DEVICE);
     assert(device.isSessionPresent);

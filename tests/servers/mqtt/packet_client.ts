@@ -80,6 +80,17 @@ export class PacketClient implements Disposable {
     return texts;
   }
 
+  /** Returns the payloads of the next few messages, which have quality 1, and acknowledges them. */
+  async take(count: number): Promise<string[]> {
+    const texts = [];
+    while (texts.length < count) {
+      const { payload, messageId } = await this.next("publish");
+      texts.push(`${payload}`);
+      await this.send({ cmd: "puback", messageId, reasonCode: 0 });
+    }
+    return texts;
+  }
+
   /** Waits until the server has handled the packets so far. Returns the number of its unread packets. */
   async ping(): Promise<number> {
     await this.send({ cmd: "pingreq" });

@@ -13,6 +13,7 @@ import { TestClient } from "./mqtt_client.ts";
 import { PacketClient } from "./packet_client.ts";
 import { open } from "./raw_client.ts";
 import { serveMemory } from "./served_directory.ts";
+import { serveMemory } from "./served_directory.ts";
 
 Deno.test("the will of a restricted client comes after all its messages", async () => {
   using directory = temporaryDirectory();
@@ -75,4 +76,16 @@ Deno.test("the connections of a user share one quota of filters", async () => {
     answers.push((await client.next("suback")).granted.at(-1));
   }
   assert.deepEqual(answers, [0, 0, 0x97]);
+});
+
+Deno.test("No Local hides nothing from another user who has the same client identifier", async () => {
+  await using served = await serveMemory({ tokens: await Tokens.parse("one ann sub=a pub=a\ntwo bob sub=a pub=a") });
+  const connect = (token: string) =>
+    PacketClient.connect(served.url, { clientId: "bridge", username: "u", password: Buffer.from(token) });
+  using ann = await connect("one");
+  using bob = await connect("two");
+  for (const client of [ann, bob]) await client.subscribe("a", { nl: true });
+  await ann.publish("a", "from ann");
+  await bob.publish("a", "from bob");
+  assert.deepEqual([await ann.texts(1), await bob.texts(1)], [["from bob"], ["from ann"]]);
 });

@@ -1,5 +1,5 @@
 /** An MQTT server in the process of a test. */
-import { DirectoryBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { DirectoryBus, MemoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { type Served, serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -10,6 +10,12 @@ export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Se
   const held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
   return { ...await serve(new DirectoryBus(path), options, held), path };
+}
+
+/** Serves a SQLite bus on a free port. */
+export function serveSqlite(options: ServeMqttOptions = {}): Promise<ServedBus> {
+  const held = new AsyncDisposableStack();
+  return serve(new SqliteBus(`${held.use(temporaryDirectory()).path}/bus.db`), options, held);
 }
 
 /** Serves a bus in memory on a free port. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { StoreKeeper } from "../../../lib/servers/mqtt/store_keeper.ts";
+import { SessionKeeper } from "../../../lib/servers/mqtt/session_keeper.ts";
 import { WatchedDisk } from "../../backends/store/watched_disk.ts";
 import { recordSteps } from "../../support/disk_steps.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -27,9 +27,9 @@ class Scene extends AsyncDisposableStack {
 
   constructor() {
     super();
-    const { tick } = StoreKeeper.prototype;
-    const capture = (keeper: StoreKeeper) => Promise.resolve(void (this.tick = tick.bind(keeper)));
-    this.use(replaceMethod(StoreKeeper.prototype, "tick", function (this: StoreKeeper) {
+    const { tick } = SessionKeeper.prototype;
+    const capture = (keeper: SessionKeeper) => Promise.resolve(void (this.tick = tick.bind(keeper)));
+    this.use(replaceMethod(SessionKeeper.prototype, "tick", function (this: SessionKeeper) {
       return capture(this);
     }));
   }
@@ -169,6 +169,26 @@ test("a periodic save stores the position of a shared subscription whose stored 
   const brief = await scene.subscribe(SHARED, BRIEF);
   await scene.bus.publish("a", "taken");
   await acknowledge(brief);
+  await scene.tick();
+  assert.equal(await scene.resumeElsewhere("next"), "next");
+});
+
+test("a server stores a share before a client without a session gets its message with QoS 2", async (scene) => {
+  await (await scene.subscribe(SHARED)).disconnect();
+  const brief = await scene.connect(BRIEF);
+  await brief.subscribe(SHARED, { qos: 2 });
+  await scene.bus.publish("a", "once", { headers: { "mqtt-qos": "2" } });
+  await brief.texts(1);
+  assert.equal(await scene.resumeElsewhere("next"), "next");
+});
+
+test("the next periodic save repeats the position of a share whose save has failed", async (scene) => {
+  await (await scene.subscribe(SHARED)).disconnect();
+  const brief = await scene.subscribe(SHARED, BRIEF);
+  await scene.bus.publish("a", "taken");
+  await acknowledge(brief);
+  scene.disk.plan("no memory", [true]);
+  await scene.tick();
   await scene.tick();
   assert.equal(await scene.resumeElsewhere("next"), "next");
 });

@@ -76,3 +76,24 @@ Deno.test("the server disconnects a client whose shared subscription has No Loca
   await client.send({ cmd: "subscribe", messageId: 1, subscriptions: [{ topic: JOBS, qos: 0, nl: true }] });
   assert.equal((await client.next("disconnect")).reasonCode, 0x82);
 });
+
+for (const [bus, serve] of [["a directory", serveDirectory], ["mem:", serveMemory]] as const) {
+  for (const [kind, fields] of [["a clean session", {}], ["a lasting session", DURABLE]] as const) {
+    Deno.test(`on ${bus}, a share passes on what ${kind} has not acknowledged, except with QoS 2`, async () => {
+      await using served = await serve();
+      using silent = await PacketClient.connect(served.url, fields);
+      await silent.subscribe(JOBS);
+      using other = await PacketClient.connect(served.url);
+      for (const [text, qos] of [["done", 1], ["first", 1], ["exact", 2], ["second", 1]] as const) {
+        await other.publish("job/a", text, { qos });
+      }
+      await silent.take(1);
+      await silent.texts(3);
+      await other.subscribe(JOBS);
+      await silent.disconnect();
+      assert.deepEqual(await other.take(2), ["first", "second"]);
+      await other.publish("job/a", "new");
+      assert.deepEqual(await other.take(1), ["new"]);
+    });
+  }
+}

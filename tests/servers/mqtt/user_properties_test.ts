@@ -25,6 +25,8 @@ Deno.test("user properties arrive in their order, also with repeated and numeric
   await using served = await serveDirectory();
   using client = await connectSubscriber(served.url);
   const lists = ["z:1 a:2", "unit:C value:21 unit:hPa value:990", "20:a 3:b", "b:1 7:2", "__proto__:1 A:\x7f a:"];
+  // As headers, these would be fields of the message, or be refused by NATS.
+  lists.push("reply-to:a/b", "Content-Type:x", "correlation-data:AA==", "retain:true", "nats-x:1");
   for (const list of lists) {
     const packet = encodePublish(list.split(" "));
     await client.write(Uint8Array.from(packet));

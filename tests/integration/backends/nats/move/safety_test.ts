@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import type { JetStreamManager } from "../../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../../lib/backends/nats/nats_bus.ts";
-import { serveMqtt } from "../../../../../lib/servers/mqtt/mod.ts";
-import { DURABLE, PacketClient } from "../../../../servers/mqtt/packet_client.ts";
 import { until } from "../../../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../../support/ollie.ts";
 import { takeJob } from "../../../../support/reading.ts";
@@ -238,13 +236,4 @@ testMove("ollie move takes the options of NATS, and finishes the move of a kille
   assert.match(await succeed(...args), /has already moved to nats:/);
   await using bus = await NatsBus.open(server.url(), { stream: "EVENTS" });
   assert.deepEqual((await read(bus, ">")).texts, Array.from({ length: 20_000 }, (_, at) => `${at}`));
-});
-
-testMove("a move names the MQTT sessions that it leaves out", async (old, server) => {
-  await old.use(async (bus) => {
-    await using served = await serveMqtt(bus, { port: 0 });
-    using _client = await PacketClient.connect(served.url, DURABLE);
-  });
-  await assert.rejects(old.moveTo(server.url()), /--force/);
-  assert.deepEqual(old.losses, ["the sessions and wills of MQTT clients (1): a bus on NATS does not store them"]);
 });

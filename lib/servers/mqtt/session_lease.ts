@@ -1,0 +1,79 @@
+/**
+ * The hold of one connection on the stored copy of its session, and the changes that this copy lacks.
+ *
+ * @module
+ */
+import type { LeasedSession, SessionChange } from "../../core/bus/sessions.ts";
+import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
+import type { MqttSession, SessionStorage } from "./session.ts";
+import { SessionProducer } from "./session_producer.ts";
+import { PendingSet, type SavedSession, type SessionSaver } from "./session_saver.ts";
+import { formatState, toStoredSubscription } from "./session_state.ts";
+
+/** The connection of a session. */
+export interface SessionOwner {
+  /** Closes the connection, since the client has opened another one. Resolves once the session is free. */
+  takeOver(): Promise<void>;
+}
+
+/** The lease of one connection. It saves the state of a session only if it is that session's `storage`. */
+export class SessionLease implements SessionStorage, SavedSession {
+  readonly ids: LeasedSession;
+  producer = new SessionProducer();
+  /** Whether another connection or an operator has taken the session. */
+  isLost = false;
+  /** Whether the store has the end of the connection. */
+  isReleased = false;
+  readonly #session: MqttSession;
+  readonly #owner: SessionOwner;
+  readonly #saver: SessionSaver;
+  readonly #changedFilters = new PendingSet<string>();
+  /** Set once the connection has closed. The session may then change further, as the server frees it. */
+  #lastChange: SessionChange | undefined;
+
+  constructor(ids: LeasedSession, session: MqttSession, owner: SessionOwner, saver: SessionSaver) {
+    this.ids = ids;
+    this.#session = session;
+    this.#owner = owner;
+    this.#saver = saver;
+  }
+
+  markChanged(filter?: string): void {
+    this.#saver.markChanged(this);
+    if (filter !== undefined) this.#changedFilters.add(filter);
+  }
+
+  async save(): Promise<void> {
+    await this.#saver.saveSession(this);
+    if (this.isLost) throw new MqttError(Reason.sessionTakenOver, "the session was taken over, or deleted");
+  }
+
+  /** Records that the connection has closed, and takes the last state of its session. */
+  end(release: NonNullable<SessionChange["release"]>): void {
+    this.#lastChange = { ...this.draftChange().change, release };
+    this.#session.storage = undefined;
+  }
+
+  /** Closes the connection, since it does not have the session any more. */
+  lose(): void {
+    this.isLost = true;
+    this.#owner.takeOver();
+  }
+
+  draftChange(): ReturnType<SavedSession["draftChange"]> {
+    const { subscriptions, storage } = this.#session;
+    const filters = this.#changedFilters.draft();
+    const change: SessionChange = this.#lastChange ?? {
+      ...this.ids,
+      state: storage === this ? formatState(this.#session, this.producer) : undefined,
+      subscriptions: filters.items.flatMap((filter) => subscriptions.get(filter) ?? []).map(toStoredSubscription),
+      unsubscribed: filters.items.filter((filter) => !subscriptions.has(filter)),
+    };
+    const confirm = (isOwner: boolean) => {
+      filters.confirm();
+      if (!isOwner && !this.isReleased) this.lose();
+      this.isReleased ||= change.release !== undefined;
+    };
+    return { change, confirm };
+  }
+}
