@@ -1,9 +1,10 @@
 /**
- * When an MQTT session ends, when its will is due, and what a returning client finds. All stores share these rules.
+ * When an MQTT session ends, when its will is due, and what a returning client finds. SQLite also has the first two as
+ * SQL, for its indexes.
  *
  * @module
  */
-import type { LeasedSession, SessionRequest, SessionStatus } from "../../core/bus/sessions.ts";
+import type { LeasedSession, SessionRequest, SessionStatus, ShareChange } from "../../core/bus/sessions.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 
 /** Number of sessions that one sweep deletes, and of the wills that it returns. */
@@ -60,4 +61,18 @@ export function toStatuses(head: SessionHead, filters: readonly string[]): Sessi
   if (disconnected === undefined) return [{ user, client, filters }];
   const expiry = lifetimeMs === Infinity ? {} : { expires: formatEpochMs(disconnected + lifetimeMs) };
   return [{ user, client, filters, disconnected: formatEpochMs(disconnected), ...expiry }];
+}
+
+/**
+ * Returns the shares that a save may store.
+ *
+ * @param results for each of the save's sessions, whether its connection still has it
+ */
+export function selectHeldShares(
+  shares: readonly ShareChange[],
+  sessions: readonly LeasedSession[],
+  results: readonly boolean[],
+): ShareChange[] {
+  const held = new Set(sessions.filter((_session, index) => results[index]).map(({ lease }) => lease));
+  return shares.filter(({ lease }) => lease === undefined || held.has(lease));
 }

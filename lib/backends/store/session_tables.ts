@@ -7,7 +7,7 @@
 /** The tables. Times are milliseconds since 1970, and lengths of time are milliseconds. */
 export const SESSION_SCHEMA: readonly string[] = [
   // `process` is the key of the lock of the server that has the connection, or its waiting will. `lifetime` is NULL for
-  // no limit, and 0 if the row only keeps a will. The end of the connection sets `disconnected`, `expires` and `will_due`.
+  // no limit, and 0 if the session ends with its connection. That end sets `disconnected`, `expires` and `will_due`.
   `CREATE TABLE sessions (number INTEGER PRIMARY KEY, user TEXT NOT NULL, client TEXT NOT NULL, lease TEXT NOT NULL,
     process TEXT, lifetime INTEGER, disconnected INTEGER, expires INTEGER, will_delay INTEGER, will_due INTEGER,
     state TEXT, will TEXT, UNIQUE (user, client)) STRICT`,

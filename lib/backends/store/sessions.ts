@@ -14,13 +14,21 @@ import type {
   SessionStatus,
   SessionStore,
   SessionSweep,
+  ShareChange,
   StoredSession,
   StoredSubscription,
 } from "../../core/bus/sessions.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { leavesNothing, planOpen, type SessionHead, SWEEP_SIZE, toStatuses } from "./session_rules.ts";
+import {
+  leavesNothing,
+  planOpen,
+  selectHeldShares,
+  type SessionHead,
+  SWEEP_SIZE,
+  toStatuses,
+} from "./session_rules.ts";
 import type { GroupDatabase, GroupHost, ProcessLock } from "./work/group_host.ts";
 
 /** The database of the sessions, and the other processes that use it. */
@@ -123,16 +131,16 @@ class StoredSessionServer implements SessionServer {
 
   async save(
     changes: readonly SessionChange[],
-    shares: ReadonlyMap<string, string>,
+    shares: readonly ShareChange[],
     sync: boolean,
   ): Promise<boolean[]> {
-    if (shares.size === 0 && !changes.some(({ lease }) => this.#leases.has(lease))) return changes.map(() => false);
+    if (shares.length === 0 && !changes.some(({ lease }) => this.#leases.has(lease))) return changes.map(() => false);
     const upsert =
       `INSERT OR REPLACE INTO shares SELECT ?1, ?2 WHERE EXISTS (SELECT 1 FROM subscriptions WHERE share = ?1)`;
     if (sync) await useDatabase(this.#host, () => this.#host.syncPositions?.());
     const results = await changeDatabase(this.#host, (sql) => {
       const results = changes.map((change) => saveSession(sql, change));
-      for (const [name, state] of shares) sql.run(upsert, name, state);
+      for (const { name, state } of selectHeldShares(shares, changes, results)) sql.run(upsert, name, state);
       return results;
     }, sync);
     for (const { lease, release } of changes) if (release !== undefined) this.#leases.delete(lease);

@@ -99,11 +99,21 @@ export interface SessionChange extends LeasedSession {
   readonly release?: Pick<SessionRequest, "lifetimeMs" | "will"> | undefined;
 }
 
+/** A change of a shared subscription. */
+export interface ShareChange {
+  readonly name: string;
+  readonly state: string;
+  /** The state that this server has last read or stored. */
+  readonly previous?: string | undefined;
+  /** The lease of a session in the same save. If that is lost, another server may have the share, so this is skipped. */
+  readonly lease?: string | undefined;
+}
+
 /** The findings of {@linkcode SessionServer.sweep}. */
 export interface SessionSweep {
   /** Some of the wills that are due. */
   readonly wills: readonly DueWill[];
-  /** The expired sessions that the sweep has deleted. */
+  /** The expired sessions that the sweep has deleted, for a server that keeps a part of them. NATS reports none. */
   readonly expired: readonly LeasedSession[];
   /** The leases of this server whose sessions another server or an operator has taken. */
   readonly lost: readonly string[];
@@ -124,7 +134,7 @@ export interface SessionServer extends AsyncDisposable {
    *
    * @returns for each change, whether its connection still had the session. Otherwise it has changed nothing
    */
-  save(changes: readonly SessionChange[], shares: ReadonlyMap<string, string>, sync: boolean): Promise<boolean[]>;
+  save(changes: readonly SessionChange[], shares: readonly ShareChange[], sync: boolean): Promise<boolean[]>;
   /** Returns the state of a shared subscription, if a session has it. */
   readShare(name: string): Promise<string | undefined>;
   /** Releases the sessions of dead servers, and deletes some expired ones. Call it each second. */

@@ -62,7 +62,7 @@ export interface ConnectedClient {
   /** Waits until its rates allow an event. Resolves with `false` if the connection closes first. */
   readonly throttle: (event: BatchEvent) => Promise<boolean>;
   /** Saves a stored session, and some shares if they are stored. The packets that are queued from now on wait for that. */
-  readonly saveSession: (...shares: (Share | undefined)[]) => void;
+  readonly saveSession: (...shares: (Share | undefined)[]) => Promise<void> | undefined;
   /** Closes the connection because of an error. */
   readonly fail: (error: unknown) => Promise<void>;
 }

@@ -10,6 +10,7 @@ import type { Delivery } from "./delivery.ts";
 import type { Feed, RouteLease } from "./feed.ts";
 import { ReceivedMessages } from "./received_messages.ts";
 import type { Mark, Route } from "./route.ts";
+import type { SavedSession } from "./saved_session.ts";
 import type { SessionProducer } from "./session_producer.ts";
 import type { Share } from "./share.ts";
 
@@ -62,7 +63,7 @@ export interface SentMessage extends Delivery {
 }
 
 /** The copy of a session that its bus stores. */
-export interface SessionStorage {
+export interface SessionStorage extends SavedSession {
   /** The numbers of the client's messages with quality of service 2. */
   readonly producer: SessionProducer;
   /** Lets the next periodic save include the session, and the subscription with a filter. */
@@ -119,6 +120,13 @@ export class MqttSession {
     if (state === undefined) this.inFlight.delete(id);
     else this.inFlight.set(id, state);
     this.storage?.markChanged();
+  }
+
+  /** Becomes the holder of its shares, and returns them. */
+  holdShares(): Share[] {
+    const shares = this.subscriptions.values().map(({ share }) => share).filter((it) => it !== undefined).toArray();
+    for (const share of shares) share.holder = this.storage;
+    return shares;
   }
 
   /** Leaves the shared messages with quality of service 1 to the other clients. Call it when the connection ends. */

@@ -83,7 +83,10 @@ export class SessionKeeper {
    * The logins of the wills that wait, by the names of their sessions. The bus stores no token, so after a restart the
    * permissions of the CONNECT apply.
    */
-  readonly #logins = new Map<string, { readonly logIn: Will["logIn"]; readonly dueAt: number }>();
+  readonly #logins = new Map<
+    string,
+    { readonly lease: string; readonly logIn: Will["logIn"]; readonly dueAt: number }
+  >();
   #ticking: Promise<void> | undefined;
 
   private constructor(host: ClientHost, store: SessionServer, privateStore?: PrivateStore) {
@@ -145,6 +148,7 @@ export class SessionKeeper {
       });
     }
     if (isPresent || lifetimeMs > 0) session.storage = lease;
+    session.holdShares();
     return opened;
   }
 
@@ -165,6 +169,8 @@ export class SessionKeeper {
    */
   async release(opened: OpenedSession, will?: Will): Promise<void> {
     const { session, lease } = opened;
+    // After the release, no lease would cover their last states.
+    if (!lease?.isLost) { for (const share of session.holdShares()) this.#saver.includeShare(share); }
     if (lease !== undefined) await this.#releaseLease(lease, opened, will).catch(this.#warn);
     if (lease !== undefined && this.#private !== undefined && session.lifetimeMs > 0) {
       this.#private.offline.add({ ...lease.ids, session, size: measureSession(session, will?.bytes) });
@@ -185,7 +191,9 @@ export class SessionKeeper {
     const release = { lifetimeMs: session.lifetimeMs, will: will && toStoredWill(will, session) };
     const delayMs = Math.min(will?.delayMs ?? 0, session.lifetimeMs);
     this.#leases.delete(ids.lease);
-    if (will !== undefined) this.#logins.set(name, { logIn: will.logIn, dueAt: Date.now() + delayMs });
+    if (will !== undefined) {
+      this.#logins.set(name, { lease: ids.lease, logIn: will.logIn, dueAt: Date.now() + delayMs });
+    }
     // The bus remembers a producer only for a while, so save whether it has the last messages.
     if (session.storage !== undefined) await Promise.allSettled(session.awaitingPubrel.publishing.values());
     lease.end(release);
@@ -241,7 +249,8 @@ export class SessionKeeper {
 
   /** Publishes a will and deletes it. Returns `false` after a fault that may pass: it then stays for the next sweep. */
   async #settleWill(will: DueWill): Promise<boolean> {
-    if (!await publishWill(this.#host, will, this.#logins.get(formatSessionName(will))?.logIn)) return false;
+    const login = this.#logins.get(formatSessionName(will));
+    if (!await publishWill(this.#host, will, login?.lease === will.lease ? login.logIn : undefined)) return false;
     await this.#store.deleteWill(will);
     return true;
   }

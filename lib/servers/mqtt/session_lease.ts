@@ -5,9 +5,10 @@
  */
 import type { LeasedSession, SessionChange } from "../../core/bus/sessions.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
+import type { SavedSession } from "./saved_session.ts";
 import type { MqttSession, SessionStorage } from "./session.ts";
 import { SessionProducer } from "./session_producer.ts";
-import { PendingSet, type SavedSession, type SessionSaver } from "./session_saver.ts";
+import { PendingSet, type SessionSaver } from "./session_saver.ts";
 import { formatState, toStoredSubscription } from "./session_state.ts";
 
 /** The connection of a session. */
@@ -17,12 +18,10 @@ export interface SessionOwner {
 }
 
 /** The lease of one connection. It saves the state of a session only if it is that session's `storage`. */
-export class SessionLease implements SessionStorage, SavedSession {
+export class SessionLease implements SessionStorage {
   readonly ids: LeasedSession;
   producer = new SessionProducer();
-  /** Whether another connection or an operator has taken the session. */
   isLost = false;
-  /** Whether the store has the end of the connection. */
   isReleased = false;
   readonly #session: MqttSession;
   readonly #owner: SessionOwner;

@@ -3,17 +3,20 @@
  * it is synced before that packet is written. The progress of messages with quality of service 1 is saved periodically,
  * without a sync: after a kill, the client only gets some of them again.
  *
- * Two rules keep the stored copies right:
+ * Three rules keep the stored copies right:
  *
  * - Each transaction has all urgent changes. A shared message with quality of service 2 makes its session and its share
  *   urgent, so the bus never has one without the other.
+ * - A share is stored only together with the session that has last used it, and only if that is not lost. So a server that
+ *   has yet to notice a takeover cannot move it.
  * - A change stays pending until the store has confirmed it. So a failure has nothing to undo.
  *
  * @module
  */
-import type { SessionChange, SessionServer } from "../../core/bus/sessions.ts";
+import type { SessionServer, ShareChange } from "../../core/bus/sessions.ts";
 import { runForAll } from "../../platform/async/fair_share.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
+import type { SavedSession } from "./saved_session.ts";
 import type { Share } from "./share.ts";
 import type { Shares, ShareStorage } from "./shares.ts";
 
@@ -22,12 +25,6 @@ import type { Shares, ShareStorage } from "./shares.ts";
  * take a sixth of the server's time.
  */
 const [MIN_PERIODIC_COUNT, PERIODIC_SHARE] = [100, 0.1];
-
-/** The session of a connection, as the saver uses it. */
-export interface SavedSession {
-  /** Returns the changes that the store has not confirmed, and a function that takes the store's answer to them. */
-  draftChange(): { readonly change: SessionChange; confirm(isOwner: boolean): void };
-}
 
 /** Items with unsaved changes, the one that has waited longest first. */
 export class PendingSet<Item> {
@@ -113,29 +110,29 @@ export class SessionSaver implements ShareStorage {
   async #commit(isPeriodic: boolean): Promise<void> {
     const count = Math.max(MIN_PERIODIC_COUNT, Math.ceil(PERIODIC_SHARE * this.#changedSessions.size));
     const urgent = this.#urgentSessions.draft();
-    const changed = this.#changedSessions.draft(isPeriodic ? count : 0, urgent.items);
     const urgentShares = this.#urgentShares.draft();
-    const sessions = changed.items.map((session) => session.draftChange());
-    const states = new Map([
-      ...formatStates(urgentShares.items),
-      ...formatStates(isPeriodic ? this.#shares.values() : []).filter(([share, state]) => state !== share.savedState),
+    const shares = new Map([
+      ...draftShares(urgentShares.items),
+      ...draftShares(isPeriodic ? this.#shares.values() : []).filter(([, { state, previous }]) => state !== previous),
     ]);
-    if (sessions.length + states.size > 0) {
-      const results = await this.#store.save(
-        sessions.map(({ change }) => change),
-        new Map(states.entries().map(([{ name }, state]) => [name, state])),
-        urgent.items.length + urgentShares.items.length > 0,
-      );
+    const holders = new Map(shares.keys().map((share) => [share, share.holder]));
+    const required = [...urgent.items, ...holders.values().filter((holder) => holder !== undefined)];
+    const changed = this.#changedSessions.draft(isPeriodic ? count : 0, required);
+    const sessions = changed.items.map((session) => session.draftChange());
+    if (sessions.length + shares.size > 0) {
+      const isUrgent = urgent.items.length + urgentShares.items.length > 0;
+      const results = await this.#store.save(sessions.map(({ change }) => change), [...shares.values()], isUrgent);
       for (const [index, { confirm }] of sessions.entries()) confirm(results[index]);
     }
-    for (const [share, state] of states) share.savedState = state;
+    for (const [share, { state }] of shares) if (!holders.get(share)?.isLost) share.savedState = state;
     for (const { confirm } of [changed, urgent, urgentShares]) confirm();
   }
 }
 
-function formatStates(shares: Iterable<Share>): [Share, string][] {
+function draftShares(shares: Iterable<Share>): [Share, ShareChange][] {
   return [...shares].flatMap((share) => {
-    const state = share.isStored ? share.formatState() : undefined;
-    return state === undefined ? [] : [[share, state]];
+    const { name, holder, isStored, savedState: previous } = share;
+    const state = isStored && !holder?.isLost && !holder?.isReleased ? share.formatState() : undefined;
+    return state === undefined ? [] : [[share, { name, state, previous, lease: holder?.ids.lease }]];
   });
 }

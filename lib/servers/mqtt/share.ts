@@ -12,6 +12,7 @@ import type { BusFilters } from "../../protocols/mqtt/topic.ts";
 import { type EventSource, loadEvent } from "./delivery.ts";
 import { Feed, type FeedOptions, type RouteLease, type StoredEvents } from "./feed.ts";
 import type { FeedEntry, Route } from "./route.ts";
+import type { SavedSession } from "./saved_session.ts";
 import { reserveEvent } from "./stored_range.ts";
 
 /** Returns the name of a shared subscription. The permissions of a client can narrow its filters. */
@@ -29,6 +30,8 @@ export class Share {
   sessionCount = 0;
   /** Whether a stored session has it, so that the bus keeps its state. */
   isStored = false;
+  /** The session that has last used it, if that one is stored. The share is saved under that session's lease. */
+  holder: SavedSession | undefined;
   /** The last state that the bus has confirmed. */
   savedState: string | undefined;
   /** Pending while the stored state is being looked up. No client may join the feed before. */
@@ -53,6 +56,7 @@ export class Share {
     if (state !== undefined && this.sessionCount > 0) {
       const [position] = state.split(" ", 1);
       this.isStored = true;
+      this.savedState = state;
       for (const message of JSON.parse(state.slice(position.length) || "[]")) this.#returned.messages.add(message);
       route.start = { count: -1, maxTime: "", position };
       route.keptUntil = Infinity;
@@ -74,9 +78,15 @@ export class Share {
   /** Offers a message to the other clients. Returns `false` if it is not the share's. */
   takeBack(message: EventSource): boolean {
     if (!this.inFlight.delete(message)) return false;
+    this.offerAgain(message);
+    return true;
+  }
+
+  /** Offers a message to the clients again, before all others. */
+  offerAgain(message: EventSource): void {
+    if (this.sessionCount === 0) return;
     this.#returned.messages.add(message);
     this.feed.resumeRoute(this.route);
-    return true;
   }
 
   /** Ends the share, as its last session leaves. That session keeps its messages in flight. */

@@ -32,7 +32,7 @@ export async function save(
   request: SessionRequest,
   fields?: Partial<SessionChange>,
 ): Promise<boolean> {
-  return (await server.save([createChange(request, fields)], new Map(), false))[0];
+  return (await server.save([createChange(request, fields)], [], false))[0];
 }
 
 /** Connects and disconnects. */
@@ -97,7 +97,7 @@ export function testSessionRules(test: SessionTest): void {
       createChange(await connect(server)),
       ...[lost, released].map((it) => createChange(it, { state: "" })),
     ];
-    assert.deepEqual(await server.save(changes, new Map(), false), [true, false, false]);
+    assert.deepEqual(await server.save(changes, [], false), [true, false, false]);
     for (const { client } of [lost, released]) {
       assert.deepEqual(await server.open(createRequest({ client })), { state: "saved", subscriptions: [] });
     }
@@ -117,7 +117,7 @@ export function testSessionRules(test: SessionTest): void {
   test("a share keeps its position only while a session subscribes to it", async (server) => {
     const requests = [await connect(server), await connect(server, { client: "lamp" })];
     const changes = requests.map((request) => createChange(request, { subscriptions: [SHARED] }));
-    await server.save(changes, new Map([["s", "7"], ["unused", "8"]]), false);
+    await server.save(changes, [{ name: "s", state: "7" }, { name: "unused", state: "8" }], false);
     assert.equal(await server.readShare("unused"), undefined);
     for (const request of requests) {
       assert.equal(await server.readShare("s"), "7");
@@ -221,7 +221,7 @@ export function testSessionRules(test: SessionTest): void {
     const request = await connect(server, { will: DELAYED_WILL });
     await server.save(
       [createChange(request, { subscriptions: [SHARED], release: request })],
-      new Map([["s", "7"]]),
+      [{ name: "s", state: "7" }],
       false,
     );
     assert.deepEqual([await sessions.delete(request), await sessions.delete(request)], [true, false]);
@@ -231,7 +231,7 @@ export function testSessionRules(test: SessionTest): void {
 
   test("a share keeps its state when its only session subscribes again", async (server) => {
     const request = await connect(server);
-    await server.save([createChange(request, { subscriptions: [SHARED] })], new Map([["s", "7"]]), false);
+    await server.save([createChange(request, { subscriptions: [SHARED] })], [{ name: "s", state: "7" }], false);
     await save(server, request, { subscriptions: [{ ...SHARED, options: "new" }] });
     assert.equal(await server.readShare("s"), "7");
   });

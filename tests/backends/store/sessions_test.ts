@@ -24,7 +24,7 @@ test("each change of a session is synced, except a save that asks for no sync", 
   using disk = new WatchedDisk();
   const request = await connect(server, { will: WILL });
   await save(server, request);
-  await server.save([createChange(request, { release: request })], new Map(), true);
+  await server.save([createChange(request, { release: request })], [], true);
   await server.deleteWill(request);
   await sessions.delete(request);
   assert.deepEqual(disk.commits, ["synced", "not synced", "synced", "synced", "synced"]);
@@ -48,6 +48,6 @@ Deno.test("a directory syncs its index before a synced save, whose positions ref
   await using subscription = bus.subscribe("a", { from: "start" });
   await subscription.next();
   const change = createChange(await connect(server));
-  const steps = await recordSteps(directory.path, () => server.save([change], new Map(), true));
+  const steps = await recordSteps(directory.path, () => server.save([change], [], true));
   assertOrder(steps, "sync index/events.db-wal", "commit and sync work/groups.db");
 });

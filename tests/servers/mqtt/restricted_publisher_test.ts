@@ -13,7 +13,6 @@ import { TestClient } from "./mqtt_client.ts";
 import { PacketClient } from "./packet_client.ts";
 import { open } from "./raw_client.ts";
 import { serveMemory } from "./served_directory.ts";
-import { serveMemory } from "./served_directory.ts";
 
 Deno.test("the will of a restricted client comes after all its messages", async () => {
   using directory = temporaryDirectory();

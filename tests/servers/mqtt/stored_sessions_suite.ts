@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { RawBus } from "../../../lib/backends/mod.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { ClientLimiter, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
 import { secondsLater } from "../../support/clock.ts";
@@ -287,6 +288,49 @@ export function testStoredSessions(store: string, openBus: (resources: AsyncDisp
     await scene.restart();
     await scene.bus.publish("a", "new");
     assert.deepEqual(await (await scene.connect()).texts(2), ["lost", "new"]);
+  });
+
+  const publishOnce = (scene: Scene, text: string) => scene.bus.publish("a", text, { headers: { "mqtt-qos": "2" } });
+
+  test("a server that has lost a session does not move its share", async (scene) => {
+    const stale = await scene.connect();
+    await stale.subscribe("$share/s/a", { qos: 2 });
+    const firstServer = scene.server;
+    await scene.addServer();
+    await (await scene.connect()).disconnect();
+    await publishOnce(scene, "waits");
+    await assert.rejects(stale.next("publish"));
+    await firstServer.close();
+    await publishOnce(scene, "next");
+    assert.deepEqual(await (await scene.connect()).texts(1), ["waits"]);
+  });
+
+  test("a shared message for a lost session goes to another client", async (scene) => {
+    const other = await scene.connect({ ...DURABLE, clientId: "other" });
+    for (const client of [await scene.connect(), other]) await client.subscribe("$share/s/a", { qos: 2 });
+    await scene.bus.sessions?.delete({ user: "", client: DURABLE.clientId });
+    for (const text of ["1", "2", "3"]) await publishOnce(scene, text);
+    const texts = await other.texts(2);
+    await publishOnce(scene, "4");
+    assert.deepEqual([...texts, ...await other.texts(1)].sort(), ["1", "2", "3"]);
+  });
+
+  test("a server closes a connection only after it has stored the withdrawal of its will", async (scene) => {
+    const { sessions } = scene.bus;
+    assert(sessions !== undefined);
+    const store = await sessions.addServer();
+    const save = store.save.bind(store);
+    {
+      using _server = replaceMethod(sessions, "addServer", () => Promise.resolve(store));
+      await scene.restart();
+    }
+    const client = await scene.connect({ ...DURABLE, will: WILL });
+    await scene.addServer();
+    using _slow = replaceMethod(store, "save", (...changes) => sleep(100).then(() => save(...changes)));
+    await client.send({ cmd: "disconnect", reasonCode: 0 });
+    assert.equal(await client.nextOfAnyType(), undefined);
+    await scene.connect();
+    assert.deepEqual(await scene.listTexts("status"), []);
   });
 
   test("a retained message in flight is sent again after it was replaced", async (scene) => {

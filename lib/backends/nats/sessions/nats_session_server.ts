@@ -2,8 +2,8 @@
  * The sessions on NATS, as one MQTT server uses them. The revision of a session's record is its lease: each write names
  * the revision that it replaces, so it fails once another server has taken the session.
  *
- * The writes of one save leave in one batch, which a replicated stream stores atomically. The sessions precede the
- * shares, so a batch that another stream stores in part repeats a shared message, and loses none.
+ * NATS cannot make one write depend on another. So a share is first written within the session whose lease it needs, and
+ * then to its own record.
  *
  * @module
  */
@@ -14,16 +14,25 @@ import type {
   SessionRequest,
   SessionServer,
   SessionSweep,
+  ShareChange,
   StoredSession,
 } from "../../../core/bus/sessions.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { hasExpired, isWillDue, leavesNothing, planOpen, SWEEP_SIZE } from "../../store/session_rules.ts";
+import {
+  hasExpired,
+  isWillDue,
+  leavesNothing,
+  planOpen,
+  selectHeldShares,
+  SWEEP_SIZE,
+} from "../../store/session_rules.ts";
 import type { SideStream } from "../stream/side_stream.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { type IndexEntry, isSession, SessionIndex, TOMBSTONE_MS } from "./session_index.ts";
 import {
   type RecordKey,
+  type SessionBody,
   type SessionRecord,
   type SessionRecords,
   type SessionVersion,
@@ -66,9 +75,9 @@ export class NatsSessionServer implements SessionServer {
         const plan = planOpen(record?.head, request, () => this.#index.countSessions(user));
         if (plan === "full") return plan;
         if (record !== undefined && plan === "publish the will") return toDueWill(record);
-        const { state, subscriptions = [] } = plan === "resume" && record?.body || {};
+        const { state, subscriptions = [], shares } = plan === "resume" && record?.body || {};
         const head = { user, client, lease, lifetimeMs, willDelayMs: will?.delayMs, server: this.#heartbeats.key };
-        const body = { state, subscriptions, will: will?.event };
+        const body = { state, subscriptions, shares, will: will?.event };
         const written = await this.#records.writeSession({ head, body }, revision).catch((error) => {
           // Only a takeover needs this record, so a full stream does not refuse the client.
           if (leavesNothing(request) && !record?.head.lifetimeMs) return "unrecorded" as const;
@@ -83,23 +92,21 @@ export class NatsSessionServer implements SessionServer {
     });
   }
 
-  save(changes: readonly SessionChange[], shares: ReadonlyMap<string, string>): Promise<boolean[]> {
+  save(changes: readonly SessionChange[], shares: readonly ShareChange[]): Promise<boolean[]> {
     return this.#request(async () => {
-      const sessions = changes.map((change) => this.#saveSession(change));
-      const writes = [...sessions, ...shares.entries().map(([name, state]) => this.#saveShare(name, state))];
-      // The next save must know the revisions that this one has written.
-      await Promise.allSettled(writes);
-      await Promise.all(writes);
-      return await Promise.all(sessions);
+      const sharesByLease = Map.groupBy(shares, ({ lease }) => lease);
+      const results = await awaitAll(changes.map((it) => this.#saveSession(it, sharesByLease.get(it.lease))));
+      await awaitAll(selectHeldShares(shares, changes, results).map((share) => this.#saveShare(share)));
+      return results;
     });
   }
 
-  async #saveSession(change: SessionChange): Promise<boolean> {
+  async #saveSession(change: SessionChange, shares: SessionBody["shares"]): Promise<boolean> {
     const known = this.#connections.get(change.lease);
     if (known === undefined) return false;
     const update = (apply: (record: SessionRecord) => SessionRecord) =>
       this.#update(known.key, (record) => isConnection(record, change.lease) ? apply(record) : undefined, known);
-    const written = await update((record) => applyChange(record, change)).catch(async (error) => {
+    const written = await update((record) => applyChange(record, change, shares)).catch(async (error) => {
       // No retry would fit, so the session ends its connection as it was last saved.
       if (!(error instanceof RefusedEventError)) throw error;
       this.#log(`cannot save the session of ${JSON.stringify(change.client)}: ${error.message}; raise max_payload`);
@@ -110,7 +117,7 @@ export class NatsSessionServer implements SessionServer {
     return written !== undefined;
   }
 
-  async #saveShare(name: string, state: string): Promise<void> {
+  async #saveShare({ name, state }: ShareChange): Promise<void> {
     await this.#records.write(toShareKey(name), null, state).catch((error) => {
       if (!(error instanceof RefusedEventError)) throw error;
       this.#log(`cannot save a shared subscription, so its messages may repeat: ${error.message}; raise max_payload`);
@@ -121,8 +128,24 @@ export class NatsSessionServer implements SessionServer {
     const key = toShareKey(name);
     return this.#request(async () => {
       await this.#index.update();
-      return this.#index.isShareNamed(toShareTag(key)) ? await this.#records.readShare(key) : undefined;
+      if (!this.#index.isShareNamed(toShareTag(key))) return undefined;
+      const { revision, state } = await this.#records.readShare(key);
+      const unfinished = await this.#findShareChange(name, state, revision);
+      if (unfinished !== undefined) await this.#saveShare(unfinished);
+      return unfinished?.state ?? state;
     });
+  }
+
+  /** Returns the change of a share that a session has, and that the share's own record lacks. */
+  async #findShareChange(name: string, state: string | undefined, after: number): Promise<ShareChange | undefined> {
+    const tag = toShareTag(toShareKey(name));
+    const members = this.#index.entries.values()
+      .filter(({ revision, head }) => revision > after && isSession(head) && head.shares?.includes(tag)).toArray();
+    for (const { key } of members.sort((a, b) => b.revision - a.revision)) {
+      const { record } = await this.#records.readSession(key);
+      const change = record?.body.shares?.find((it) => it.name === name && it.previous === state && it.state !== state);
+      if (change !== undefined) return change;
+    }
   }
 
   sweep(): Promise<SessionSweep> {
@@ -132,13 +155,14 @@ export class NatsSessionServer implements SessionServer {
       const { count } = this.#heartbeats;
       const earlierConnections = [...this.#connections];
       await this.#index.update();
-      const sweep = { wills: [] as DueWill[], expired: [] as LeasedSession[], lost: [] as string[] };
-      const tasks = this.#index.entries.values().map((entry) => this.#sweepEntry(entry, count, sweep));
+      const wills: DueWill[] = [];
+      const lost: string[] = [];
+      const tasks = this.#index.entries.values().map((entry) => this.#sweepEntry(entry, count, wills));
       await Promise.all(tasks.filter((task) => task !== undefined).take(SWEEP_SIZE).toArray());
       for (const [lease, { key }] of earlierConnections) {
-        if (await this.#isLost(key, lease) && this.#connections.delete(lease)) sweep.lost.push(lease);
+        if (await this.#isLost(key, lease) && this.#connections.delete(lease)) lost.push(lease);
       }
-      return sweep;
+      return { wills, expired: [], lost };
     });
   }
 
@@ -150,11 +174,7 @@ export class NatsSessionServer implements SessionServer {
   }
 
   /** Returns the work that a record needs, if any. */
-  #sweepEntry(
-    entry: IndexEntry,
-    count: number,
-    { wills, expired }: { wills: DueWill[]; expired: LeasedSession[] },
-  ): Promise<unknown> | undefined {
+  #sweepEntry(entry: IndexEntry, count: number, wills: DueWill[]): Promise<unknown> | undefined {
     const { key, head, seenAt } = entry;
     if (!isSession(head)) {
       const isNeeded = key.startsWith("server.")
@@ -172,8 +192,7 @@ export class NatsSessionServer implements SessionServer {
       return (server ?? this.#heartbeats.key) === this.#heartbeats.key ? this.#findWill(key, wills) : undefined;
     }
     if (!hasExpired(head)) return undefined;
-    return this.#update(key, (record) => record?.head.lease === lease ? record : undefined)
-      .then((written) => written && expired.push(head));
+    return this.#update(key, (record) => record?.head.lease === lease ? record : undefined);
   }
 
   async #findWill(key: RecordKey, wills: DueWill[]): Promise<void> {
@@ -230,16 +249,26 @@ function isConnection<Found extends Pick<SessionRecord, "head">>(
   return record?.head.lease === lease && record.head.disconnected === undefined;
 }
 
-function applyChange({ head, body }: SessionRecord, change: SessionChange): SessionRecord {
+/** Waits for all writes, also after a failure. The next save must know the revisions that this one has written. */
+async function awaitAll<Result>(writes: readonly Promise<Result>[]): Promise<Result[]> {
+  await Promise.allSettled(writes);
+  return await Promise.all(writes);
+}
+
+function applyChange(
+  { head, body }: SessionRecord,
+  change: SessionChange,
+  shares?: SessionBody["shares"],
+): SessionRecord {
   const { state = body.state, unsubscribed, release } = change;
   const byFilter = new Map([...body.subscriptions, ...change.subscriptions].map((it) => [it.filter, it]));
   for (const filter of unsubscribed) byFilter.delete(filter);
   const subscriptions = [...byFilter.values()];
-  if (release === undefined) return { head, body: { ...body, state, subscriptions } };
+  if (release === undefined) return { head, body: { ...body, state, subscriptions, shares } };
   const { lifetimeMs, will } = release;
   return disconnect({
     head: { ...head, lifetimeMs, willDelayMs: will?.delayMs },
-    body: { state, subscriptions, will: will?.event },
+    body: { state, subscriptions, shares, will: will?.event },
   });
 }
 

@@ -10,10 +10,9 @@
  *
  * @module
  */
-import type { SessionName, StoredSession } from "../../../core/bus/sessions.ts";
+import type { SessionName, ShareChange, StoredSession } from "../../../core/bus/sessions.ts";
 import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { hasExpired, type SessionHead } from "../../store/session_rules.ts";
-import { parseEventId } from "../event_id.ts";
 import { findHeaderValue, type HeaderLine } from "../headers.ts";
 import { fetchStoredMessage, type StreamMessage } from "../message.ts";
 import { compareAndSwapMessage, type OpenSideStream, SideStream } from "../stream/side_stream.ts";
@@ -41,6 +40,8 @@ export interface RecordHead extends SessionHead {
 /** The part of a session that a server reads only when it needs that session. */
 export interface SessionBody extends StoredSession {
   readonly will?: string | undefined;
+  /** The shares of the last save. They are written after the session, so a kill may have left them only here. */
+  readonly shares?: readonly ShareChange[] | undefined;
 }
 
 export interface SessionRecord {
@@ -99,9 +100,9 @@ export class SessionRecords {
     return { revision: message?.sequence ?? 0, record: message && parseSession(message) };
   }
 
-  async readShare(key: RecordKey): Promise<string | undefined> {
-    const message = await this.stream.fetchMessage({ last_by_subj: this.#prefix + key });
-    return message === null ? undefined : decodeBody<string>(message.data);
+  async readShare(key: RecordKey): Promise<{ readonly revision: number; readonly state?: string }> {
+    const message = await fetchStoredMessage(this.stream, { last_by_subj: this.#prefix + key });
+    return { revision: message?.sequence ?? 0, state: message && decodeBody<string>(message.event.payload) };
   }
 
   /**
@@ -139,10 +140,9 @@ export class SessionRecords {
     }
   }
 
-  /** Writes a share or a heartbeat, and returns its revision. */
-  async write(key: RecordKey, head: "running" | "stopped" | null, body?: string): Promise<number> {
-    const { id } = await this.#side.publisher.publish(this.#prefix + key, encodeBody(body), {}, encodeHead(head));
-    return parseEventId(id).sequence;
+  /** Writes a share or a heartbeat. */
+  async write(key: RecordKey, head: "running" | "stopped" | null, body?: string): Promise<void> {
+    await this.#side.publisher.publish(this.#prefix + key, encodeBody(body), {}, encodeHead(head));
   }
 }
 

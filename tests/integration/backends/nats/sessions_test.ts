@@ -1,12 +1,14 @@
 /** The sessions of MQTT clients on NATS. */
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
+import { SessionRecords } from "../../../../lib/backends/nats/sessions/session_records.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
-import { testSessionRules } from "../../../backends/store/sessions_suite.ts";
+import { connect, createChange, testSessionRules } from "../../../backends/store/sessions_suite.ts";
 import { DURABLE, PacketClient } from "../../../servers/mqtt/packet_client.ts";
 import { testStoredSessions } from "../../../servers/mqtt/stored_sessions_suite.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const startServer = (config?: string) => NatsServer.start({ jetStream: true, config });
@@ -37,6 +39,26 @@ Deno.test("ollie sessions lists and deletes the sessions of one bus on NATS", as
   assert.equal((await ollie(["sessions", "delete", nats.url("one"), "durable"])).code, 0);
   assert.equal(await succeed("sessions", nats.url("one")), "");
   assert.match(await succeed("sessions", nats.url("two")), /\ttwo\/#\n$/);
+});
+
+Deno.test("a share keeps its state if its server dies between the write of the session and its own", async () => {
+  await using nats = await startServer();
+  await using bus = await openRawBus(nats.url());
+  assert(bus.sessions !== undefined);
+  await using first = await bus.sessions.addServer();
+  await using second = await bus.sessions.addServer();
+  const request = await connect(first);
+  const change = createChange(request, { subscriptions: [{ filter: "$share/s/a", options: "{}", share: "s" }] });
+  await first.save([change], [{ name: "s", state: "7", lease: request.lease }], true);
+  {
+    using _death = replaceMethod(SessionRecords.prototype, "write", () => Promise.reject(new Error("killed")));
+    await assert.rejects(first.save([change], [{ name: "s", state: "8", previous: "7", lease: request.lease }], true));
+  }
+  await connect(second);
+  assert.equal(await second.readShare("s"), "8");
+  await second.save([], [{ name: "s", state: "9", previous: "8" }], true);
+  await connect(first);
+  assert.equal(await first.readShare("s"), "9");
 });
 
 const DENIED = ["$JS.API.STREAM.CREATE.ollie-sessions", "$JS.API.STREAM.MSG.GET.ollie-sessions", "_ollie.sessions.>"];
