@@ -24,7 +24,8 @@ export class SessionLease implements SessionStorage {
   isLost = false;
   isReleased = false;
   readonly #session: MqttSession;
-  readonly #owner: SessionOwner;
+  /** Missing once the connection has closed, since its buffers must not wait for the next save. */
+  #owner: SessionOwner | undefined;
   readonly #saver: SessionSaver;
   readonly #changedFilters = new PendingSet<string>();
   /** Set once the connection has closed. The session may then change further, as the server frees it. */
@@ -50,13 +51,13 @@ export class SessionLease implements SessionStorage {
   /** Records that the connection has closed, and takes the last state of its session. */
   end(release: NonNullable<SessionChange["release"]>): void {
     this.#lastChange = { ...this.draftChange().change, release };
-    this.#session.storage = undefined;
+    this.#session.storage = this.#owner = undefined;
   }
 
   /** Closes the connection, since it does not have the session any more. */
   lose(): void {
     this.isLost = true;
-    this.#owner.takeOver();
+    this.#owner?.takeOver();
   }
 
   draftChange(): ReturnType<SavedSession["draftChange"]> {
