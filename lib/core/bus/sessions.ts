@@ -101,7 +101,9 @@ export interface SessionChange extends LeasedSession {
 
 /** A change of a shared subscription. */
 export interface ShareChange {
+  /** The name by which a {@linkcode StoredSubscription} refers to it. */
   readonly name: string;
+  /** Its position, and the messages that no client has acknowledged. */
   readonly state: string;
   /** The state that this server has last read or stored. */
   readonly previous?: string | undefined;
