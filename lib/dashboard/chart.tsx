@@ -13,7 +13,7 @@ import type { Bar } from "./activity.ts";
 import { showsHistory } from "./events/state.ts";
 import { navigate, view } from "./events/view.ts";
 import { formatCount, formatExactDuration, formatLocalTime, pluralize } from "./format.ts";
-import { activityScan, canReadHistory, connection, currentTime, isConnected, listUncountedSpans } from "./state.ts";
+import { activityScan, canReadHistory, connection, currentTime, isLive, listUncountedSpans } from "./state.ts";
 import { formatUncounted, renderScanButton } from "./status.tsx";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
@@ -52,7 +52,7 @@ export function Chart() {
         <h2>Activity</h2>
         <DescriptionList
           facts={[
-            ["now", <b key="now" id="rate-now">{isConnected.value ? `${formatCount(rate)}/s` : "?"}</b>],
+            ["now", <b key="now" id="rate-now">{isLive.value ? `${formatCount(rate)}/s` : "?"}</b>],
             ["peak", <span key="peak" id="peak">{atLeast}{formatCount(peak)} in {barDuration}</span>],
             ["total", <span key="total" id="total">{atLeast}{formatCount(total)}</span>],
             ...toSizeFacts("bus size", "bus-size", storage?.bytes),

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
  * The page's connection to the hub that serves it. It belongs to one user with one set of permissions. If either
- * changes, the page loads again, so that it holds nothing of the earlier login.
+ * changes, or the hub's bus does, the page loads again, so that it holds nothing of the earlier one.
  *
  * @module
  */
@@ -20,6 +20,7 @@ import { filterCovers, isLiteral } from "../core/filter/filter.ts";
 import { sleep } from "../platform/async/timers.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { errorMessage, hasCode } from "../platform/runtime/errors.ts";
+import { ANONYMOUS } from "../protocols/credentials.ts";
 import { CLOSE_TRY_AGAIN_LATER } from "../protocols/hub/close_codes.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
 import type { PageEvent } from "./events/ring.ts";
@@ -58,6 +59,8 @@ interface AccessInfo {
   readonly clients?: number;
   /** Whether the user may read too many topics to load them all. Only the first response has it. */
   readonly hasManyTopics?: boolean;
+  /** The limit for which the hub refuses a WebSocket, if the request has asked for that. */
+  readonly connectionRefusal?: string;
   /** The size of the bus, if it is on the disk of the hub, and the user may read all topics. */
   readonly storage?: StorageUsage;
   /** Why the hub cannot use its bus; `undefined` if it can. */
@@ -74,6 +77,27 @@ export interface LossListener {
   onGap(until: string): void;
   /** The hub could not read an event. */
   onUnreadable(reason: string): void;
+  /** The hub serves another bus than before. */
+  onOtherBus(): void;
+}
+
+/** The failure of a request that got no response. Each browser has other words for it, and none names the cause. */
+class UnansweredError extends BusError {}
+
+/** Whether an error means that the hub has not answered. */
+export function isUnanswered(error: unknown): boolean {
+  return error instanceof UnansweredError || (error instanceof Error && error.cause instanceof UnansweredError);
+}
+
+/**
+ * Sends a request to the hub.
+ *
+ * @throws {BusError} If the hub does not answer.
+ */
+export function requestHub(...request: Parameters<typeof sendHubRequest>): Promise<HubResponse> {
+  return sendHubRequest(...request).catch((cause) => {
+    throw new UnansweredError("unavailable", "it does not answer", { cause });
+  });
 }
 
 /** A connection that reconnects, and then resumes. */
@@ -99,6 +123,7 @@ export class Connection {
   readonly #client = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" });
   /** Settles when the hub has confirmed the page's subscription, or the client has ended. */
   #subscribing: Promise<void>;
+  #busIdentity: string | undefined;
 
   /** @param listener callbacks, never called before the constructor has returned */
   constructor(listener: LossListener) {
@@ -107,15 +132,16 @@ export class Connection {
       onOpen: async (connection) => {
         this.#setState({ is: "joining" });
         const confirmations = Array.from(this.#client.subscriptions, ({ ready }) => ready);
-        await Promise.allSettled(confirmations);
+        await Promise.allSettled([...confirmations, this.#checkBus()]);
         await this.#subscribing;
         if (connection.isOpen) this.#setState({ is: "connected" });
       },
-      onDisconnect: ({ code, reason }, retryMs) => {
-        const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
+      onDisconnect: async ({ opened, code, reason }, retryMs = 0) => {
+        const until = Date.now() + retryMs;
+        const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : opened ? undefined : await this.#fetchRefusal();
+        if (this.#client.connection !== undefined || this.#client.failure !== undefined) return;
         // A browser reports a missing token as a failed connection, until the client has asked for the reason.
-        if (!this.hasSubscribed.peek() && !outage) this.#setState({ is: "connecting" });
-        else if (retryMs !== undefined) this.#setState({ is: "waiting", until: Date.now() + retryMs, outage });
+        this.#setState(this.hasSubscribed.peek() || outage ? { is: "waiting", until, outage } : { is: "connecting" });
       },
       onEnd: ({ code, message }) => {
         if (code !== "forbidden") return this.#setState({ is: "waiting", until: 0, outage: message });
@@ -152,6 +178,11 @@ export class Connection {
     return new HubGroups(this.#createTransport(signal));
   }
 
+  /** Returns {@linkcode later} in the same way. */
+  bindLater(signal: AbortSignal): HubDelayedEvents {
+    return new HubDelayedEvents(this.#createTransport(signal));
+  }
+
   /**
    * Requests a path of the hub, and parses the response.
    *
@@ -170,7 +201,10 @@ export class Connection {
     try {
       const earlier = this.access.peek();
       const access = await this.fetchJson<AccessInfo>(this.hasSubscribed.peek() ? "access" : "access?include=topics");
-      if (earlier !== undefined && formatLogin(earlier) !== formatLogin(access)) location.reload();
+      if (earlier !== undefined && formatLogin(earlier) !== formatLogin(access)) {
+        // A hub with anonymous users takes an invalid cookie for none. The user has to learn of that.
+        return access.name === ANONYMOUS && earlier.name !== ANONYMOUS ? this.#refuse() : location.reload();
+      }
       this.access.value = access;
       this.accessFailure.value = undefined;
     } catch (error) {
@@ -191,9 +225,20 @@ export class Connection {
       hasBegun = true;
       return onEvent(event);
     };
+    let isWaiting = false;
+    const endWait = () => {
+      if (isWaiting) this.readFailure.value = undefined;
+      isWaiting = false;
+    };
+    const onDisconnect = async () => {
+      isWaiting = true;
+      const refusal = await this.#fetchRefusal();
+      if (isWaiting && refusal !== undefined) this.readFailure.value = `cannot read stored events: ${refusal}`;
+    };
+    const observer = { onOpen: endWait, onEnd: endWait, onDisconnect };
     for (;;) {
       try {
-        return await readStored(HUB_ADDRESS, { ...request, filters }, receive, signal);
+        return await readStored(HUB_ADDRESS, { ...request, filters }, receive, signal, observer);
       } catch (error) {
         if (hasBegun || hasCode(error, "invalid", "unsupported", "forbidden", "gap")) throw error;
         await this.#waitToRetry(error, signal);
@@ -210,7 +255,7 @@ export class Connection {
    */
   async publish(topic: string, json: string): Promise<Published> {
     checkTopic(topic);
-    if (this.state.peek().is === "waiting") throw new BusError("unavailable", "There is no connection to the hub now.");
+    if (this.state.peek().is === "waiting") throw new BusError("unavailable", "there is no connection to the hub now");
     // An event that is published before the page has subscribed would not appear in it.
     await this.#subscribing;
     return await this.#client.events.publish(topic, formatJsonEnvelope(topic, json));
@@ -229,13 +274,30 @@ export class Connection {
   }
 
   async #request(method: string, path: string, body?: string, signal?: AbortSignal): Promise<HubResponse> {
-    const response = await sendHubRequest(HUB_ADDRESS, method, path, body, signal);
+    const response = await requestHub(HUB_ADDRESS, method, path, body, signal);
     // The WebSocket stays open when the cookie is removed.
-    if (response.status === 401 && response.code !== undefined) {
-      this.#setState({ is: "refused" });
-      this.#client.close();
-    }
+    if (response.status === 401 && response.code !== undefined) this.#refuse();
     return response;
+  }
+
+  #refuse(): void {
+    this.#setState({ is: "refused" });
+    this.#client.close();
+  }
+
+  /** Returns the limit for which the hub refuses a WebSocket, if it answers and has one. */
+  async #fetchRefusal(): Promise<string | undefined> {
+    const access = await this.fetchJson<AccessInfo>("access?include=connectionRefusal").catch(() => undefined);
+    return access?.connectionRefusal;
+  }
+
+  /** Reports if the hub has another bus. Without an answer, the next connection asks again. */
+  async #checkBus(): Promise<void> {
+    const { identity } = await this.#client.request("__identify", null).catch(() => undefined) ?? {};
+    this.#busIdentity ??= identity;
+    if (identity !== undefined && identity !== this.#busIdentity && this.storesEvents.peek()) {
+      this.#listener.onOtherBus();
+    }
   }
 
   async #waitToRetry(error: unknown, signal?: AbortSignal): Promise<void> {
@@ -260,6 +322,11 @@ export class Connection {
     }
   }
 
+  async #reloadUnlessRefused(): Promise<void> {
+    await this.fetchAccess().catch(() => {});
+    if (this.state.peek().is !== "refused") location.reload();
+  }
+
   #follow(from: RawSubscribeOptions["from"]): ClientSubscription {
     const listener = this.#listener;
     let wasConfirmed = false;
@@ -279,7 +346,8 @@ export class Connection {
       onFailure: ({ code }) => {
         if (!wasConfirmed || this.#client.failure !== undefined) return;
         // The hub has other permissions, or has come back with another bus.
-        if (code === "forbidden") return location.reload();
+        if (code === "forbidden") return void this.#reloadUnlessRefused();
+        this.#checkBus();
         listener.onResumeFailure();
         this.#subscribing = this.#subscribe("now");
       },

@@ -73,12 +73,16 @@ export function formatExactDuration(milliseconds: number): string {
   return `${milliseconds / size} ${unit}`;
 }
 
-/** Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
+/**
+ * Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today, and the
+ * year unless that is this one.
+ */
 export function formatLocalTime(milliseconds: number): string {
   const [date, today] = [new Date(milliseconds), new Date()];
   const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(padTwoDigits).join(":");
   if (date.toDateString() === today.toDateString()) return time;
-  return `${padTwoDigits(date.getMonth() + 1)}-${padTwoDigits(date.getDate())} ${time}`;
+  const year = date.getFullYear() === today.getFullYear() ? "" : `${date.getFullYear()}-`;
+  return `${year}${padTwoDigits(date.getMonth() + 1)}-${padTwoDigits(date.getDate())} ${time}`;
 }
 
 /** Formats an ISO 8601 time as {@linkcode formatLocalTime} does, but to the millisecond if it is today. */

@@ -1,17 +1,12 @@
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
 /**
- * Makes one gesture one action, on the item that was under the pointer when it began. It watches the whole page, so no
- * button needs a guard of its own.
+ * Lets a click hit the item that the user has aimed at, while the page changes. It watches the whole page.
  *
  * @module
  */
 import { computed, signal } from "@preact/signals";
 import { options } from "preact";
-
-/** Maximum time and distance between the taps of a double tap. Safari reports each as a first click. */
-const DOUBLE_TAP_MS = 350;
-const DOUBLE_TAP_PX = 30;
 
 /** Time for which a click may follow the end of a touch, in milliseconds. */
 const CLICK_DELAY_MS = 350;
@@ -30,33 +25,19 @@ function suppress(event: Event): void {
   event.stopPropagation();
 }
 
-// Repeats. The first click may have opened a dialog or removed a row, so the second one would hit something else.
+// Repeats. A double click or a held key would close again what it has opened, such as a topic or an event.
 
-let lastTap: PointerEvent | undefined;
-let isSecondTap = false;
 /** The target of the last click, if it is a button that users press in quick succession, as to turn pages. */
 let lastRepeatable: Element | undefined;
 
-addEventListener("pointerdown", (event) => {
-  const previous = lastTap;
-  lastTap = event.pointerType === "touch" ? event : undefined;
-  isSecondTap = lastTap !== undefined && previous !== undefined &&
-    event.timeStamp - previous.timeStamp < DOUBLE_TAP_MS &&
-    Math.hypot(event.clientX - previous.clientX, event.clientY - previous.clientY) < DOUBLE_TAP_PX;
-}, true);
-
 addEventListener("click", (event) => {
-  // A click by the keyboard has the count 0.
-  const isRepeat = event.detail > (isSecondTap ? 0 : 1);
   const repeatable = findClosest(event, "[data-repeats]");
-  if (!isRepeat) lastRepeatable = repeatable;
+  if (event.detail <= 1) lastRepeatable = repeatable;
   else if (repeatable === undefined || repeatable !== lastRepeatable) suppress(event);
 }, true);
 
 addEventListener("keydown", (event) => {
-  const { key, repeat, target, ctrlKey, metaKey } = event;
-  const isNewline = key === "Enter" && target instanceof HTMLTextAreaElement && !ctrlKey && !metaKey;
-  if (repeat && (key === "Enter" || key === "Escape") && !isNewline) suppress(event);
+  if (event.repeat && event.key === "Enter" && findClosest(event, "button") !== undefined) suppress(event);
 }, true);
 
 // Presses. Nothing is rendered between a press and its click, so the click finds the item that the user saw.

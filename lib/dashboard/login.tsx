@@ -7,11 +7,11 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { parseHubAddress } from "../backends/hub/address.ts";
-import { checkStatus, resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
+import { checkStatus, resolveHubPath } from "../backends/hub/http_request.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { errorMessage } from "../platform/runtime/errors.ts";
+import { errorMessage, tryOrUndefined } from "../platform/runtime/errors.ts";
 import { ANONYMOUS } from "../protocols/credentials.ts";
-import { HUB_ADDRESS } from "./connection.ts";
+import { HUB_ADDRESS, isUnanswered, requestHub } from "./connection.ts";
 import { connection, isRefused } from "./state.ts";
 import { Action, ActionButton, Outcome, useAction } from "./widgets/action.tsx";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
@@ -26,6 +26,8 @@ const logout = new Action();
 /** The tabs that share the cookie. */
 const otherTabs = new BroadcastChannel(resolveHubPath(HUB_ADDRESS, "login").href);
 otherTabs.onmessage = () => location.reload();
+// The browser has kept the page for its Back button, and the user may have changed meanwhile.
+addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
 
 /** Reloads all tabs. The promise stays pending, so that the user cannot act twice meanwhile. */
 function reloadTabs(): Promise<never> {
@@ -35,21 +37,23 @@ function reloadTabs(): Promise<never> {
 }
 
 /** Has the hub put a token into a cookie, which the browser keeps until it is closed. */
-async function logIn(token: string): Promise<never> {
-  const response = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
-  if (response.status === 401) throw new BusError("forbidden", INVALID_TOKEN);
+async function logIn(typed: string): Promise<never> {
+  const token = typed.trim().replace(/^(authorization:\s*)?bearer\s+/i, "");
+  if (token === "") throw new BusError("invalid", "enter your token");
+  const address = tryOrUndefined(() => parseHubAddress(HUB_ADDRESS.url, token));
+  const response = address && await requestHub(address, "POST", "login", undefined);
+  if (response === undefined || response.status === 401) throw new BusError("forbidden", INVALID_TOKEN);
   checkStatus(response);
   return await reloadTabs();
 }
 
 async function logOut(): Promise<never> {
   try {
-    checkStatus(await sendHubRequest(HUB_ADDRESS, "DELETE", "login", undefined));
+    checkStatus(await requestHub(HUB_ADDRESS, "DELETE", "login", undefined));
   } catch (error) {
-    throw new BusError("failed", `Cannot log out: ${errorMessage(error)}. You are still logged in; try again.`);
+    const reason = isUnanswered(error) ? "the hub does not answer" : errorMessage(error);
+    throw new BusError("failed", `cannot log out: ${reason}. You are still logged in; try again`);
   }
-  // The URL may hold a search or a topic.
-  history.replaceState(null, "", location.pathname);
   return await reloadTabs();
 }
 
@@ -62,7 +66,7 @@ export function User() {
       <span id="user" class="cut" title={`Logged in as ${name}`}>{name}</span>
       {name === ANONYMOUS
         ? <Button aria-expanded={wantsLogin.value} onClick={() => wantsLogin.value = !wantsLogin.value}>Log in</Button>
-        : <ActionButton id="log-out" action={logout} task={logOut}>Log out</ActionButton>}
+        : <ActionButton id="log-out" action={logout} task={{ goal: "log out", run: logOut }}>Log out</ActionButton>}
     </span>
   );
 }
@@ -81,7 +85,7 @@ function TokenForm() {
     event.preventDefault();
     const input = inputRef.current;
     const token = input?.value ?? "";
-    await action.run(() => logIn(token.trim()));
+    await action.run({ goal: "log in", run: () => logIn(token) });
     // The next key would replace what the user has typed meanwhile.
     if (input?.value === token) input.select();
   };

@@ -19,12 +19,13 @@ import { throttleRender } from "./throttle_render.ts";
 export const SEARCH_DEBOUNCE_MS = 300;
 
 /** A text about missed events, which the page shows until the user dismisses it. */
-export const notice = signal("");
+export const notice = signal<string>(history.state?.notice ?? "");
+history.replaceState({ ...history.state, notice: undefined }, "");
 /** The time, set once a second. */
 export const currentTime = signal(new Date());
 /** The periods in which the page has missed live events. */
 export const missedSpans = signal<readonly Span[]>([]);
-/** When the connection was lost last, in milliseconds. */
+/** When the page has last stopped being live, in milliseconds. */
 let disconnectedAt = Date.now();
 
 /** The connection to the hub. */
@@ -40,6 +41,11 @@ export const connection: Connection = new Connection({
     notice.value = `Some events up to ${last} are missing: they were removed before this page received them.`;
   },
   onUnreadable: (reason) => notice.value = `The hub reports an error: ${reason}`,
+  onOtherBus() {
+    const text = `Since ${formatLocalTime(Date.now())}, the hub serves another bus. This page shows only that one.`;
+    history.replaceState({ ...history.state, notice: text }, "");
+    location.reload();
+  },
 });
 
 /** Whether the page has caught up with the hub. */
@@ -57,7 +63,10 @@ export const trouble = computed(() => {
   return connection.accessFailure.value ?? connection.access.value?.outage ?? connection.readFailure.value;
 });
 
-effect(() => isConnected.value ? () => void (disconnectedAt = Date.now()) : undefined);
+/** Whether the page receives each event as it is published. */
+export const isLive = computed(() => isConnected.value && trouble.value === undefined);
+
+effect(() => isLive.value ? () => void (disconnectedAt = Date.now()) : undefined);
 
 const drawChart = throttleRender(() => currentTime.value = new Date());
 
@@ -73,7 +82,7 @@ export const activityScan = new Scan({
   onStored: (event) => storedListeners.forEach((receive) => receive(event)),
   onStateChange: drawChart,
 });
-connection.eventListeners.add((event, isLive) => isExpired(event) || activityScan.addReceived(event, isLive));
+connection.eventListeners.add((event, isNew) => isExpired(event) || activityScan.addReceived(event, isNew));
 
 /** Returns the periods of missed live events that a scan has not read from the bus since. */
 export function listMissedSpans({ startedAt }: Scan<Tally>): Span[] {
@@ -82,7 +91,7 @@ export function listMissedSpans({ startedAt }: Scan<Tally>): Span[] {
 
 /** Returns the periods whose events {@linkcode activityScan} has not all counted. */
 export function listUncountedSpans(): Span[] {
-  const offline: Span | undefined = isConnected.peek() ? undefined : [disconnectedAt, Infinity];
+  const offline: Span | undefined = isLive.peek() ? undefined : [disconnectedAt, Infinity];
   return [activityScan.uncounted, offline, ...listMissedSpans(activityScan)].filter((span) => span !== undefined);
 }
 

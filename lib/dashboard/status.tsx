@@ -11,10 +11,11 @@ import { formatLocalTime, toSentence } from "./format.ts";
 import { canReadHistory, connection, currentTime, isConnected, notice, trouble } from "./state.ts";
 import { Button } from "./widgets/controls.tsx";
 
-const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
+const STATE_LABELS: Readonly<Record<ConnectionState["is"] | "degraded", string>> = {
   connecting: "Connecting",
   joining: "Catching up",
   connected: "Connected",
+  degraded: "Degraded",
   waiting: "Reconnecting",
   refused: "Token needed",
 };
@@ -23,9 +24,10 @@ const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
 export function Status() {
   const state = connection.state.value;
   const seconds = state.is === "waiting" ? Math.round((state.until - currentTime.value.getTime()) / 1000) : 0;
+  const name = state.is === "connected" && trouble.value !== undefined ? "degraded" : state.is;
   return (
-    <p id="connection" data-state={state.is}>
-      <span id="connection-state" role="status">{STATE_LABELS[state.is]}</span>
+    <p id="connection" data-state={name}>
+      <span id="connection-state" role="status">{STATE_LABELS[name]}</span>
       <span id="connection-wait" class="note" aria-hidden="true">{seconds > 1 && `in ${seconds} s`}</span>
       {state.is === "waiting" && <Button onClick={() => connection.connectNow()}>Connect now</Button>}
     </p>

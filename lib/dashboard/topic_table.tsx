@@ -11,7 +11,7 @@ import { formatPayloadPreview } from "./events/payload.ts";
 import { navigate, search, searchText, selectedTopic } from "./events/view.ts";
 import { formatAge, formatCount, formatEventTime, formatRate } from "./format.ts";
 import { computeTopicRates, formatSparklinePath, SPARKLINE_HEIGHT, SPARKLINE_SECONDS } from "./rates.ts";
-import { activityScan, canReadHistory, connection, listUncountedSpans } from "./state.ts";
+import { activityScan, canReadHistory, connection, isLive, listUncountedSpans } from "./state.ts";
 import { limitToToken, LoadNote } from "./status.tsx";
 import {
   fullSearchCount,
@@ -110,7 +110,11 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
   const rate = rates.value.get(name) ?? 0;
   const isSelected = name === selectedTopic.value;
   const source = topicSearch.value?.found ?? topics;
-  const toggleSelection = () => navigate({ topic: isSelected ? undefined : name });
+  const toggleSelection = () => {
+    navigate({ topic: isSelected ? undefined : name });
+    // On a phone, the events are above the topics.
+    if (!isSelected) document.querySelector("#events-panel > .bar")?.scrollIntoView({ block: "nearest" });
+  };
   // Rows count from 1, and the head of the table is the first.
   return (
     <tr
@@ -125,9 +129,9 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
           <path class="uncounted" d={uncountedPath.value} />
           <path d={formatSparklinePath(recentSeconds.value.map(({ counts }) => counts.get(name) ?? 0))} />
         </svg>
-        {formatRate(rate)}
+        {isLive.value ? formatRate(rate) : "?"}
       </td>
-      <td class="number time">{formatEventTime(time).replace(/\.\d+$/, "")}</td>
+      <td class="number time">{formatEventTime(time).replace(/[. ].*/, "")}</td>
       <td class="number">{formatAge(time)}</td>
     </tr>
   );

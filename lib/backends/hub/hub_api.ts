@@ -77,7 +77,9 @@ class HubApi {
   }
 
   async #request(method: string, path: string, body?: string): Promise<HubResponse> {
-    const errorPrefix = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
+    const errorPrefix = `cannot ask ${this.#transport.name} ${
+      method === "GET" ? "for" : "to change"
+    } its ${this.#subject}`;
     await this.#transport.tokens?.refresh();
     let response;
     try {
@@ -271,8 +273,8 @@ export class HubDelayedEvents implements DelayedEvents {
   }
 
   /** Lists some of the events, with the start of their payloads. */
-  listPage({ kind, topic, offset, limit }: DelayedPageQuery): Promise<DelayedPage> {
-    const query = new URLSearchParams({ kind, topic, offset: String(offset), limit: String(limit) });
+  listPage({ kind, topic, search = "", offset, limit }: DelayedPageQuery): Promise<DelayedPage> {
+    const query = new URLSearchParams({ kind, topic, search, offset: String(offset), limit: String(limit) });
     return this.#api.requestJson("GET", `later/page?${query}`);
   }
 

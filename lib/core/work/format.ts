@@ -4,13 +4,25 @@
  * @module
  */
 import { quoteFilters } from "./group_filters.ts";
-import { type Attempt, type GroupStatus, JOB_STATES, type JobDetails, type JobState, type Rate } from "./work.ts";
+import {
+  type Attempt,
+  type GroupStatus,
+  JOB_STATES,
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  type Rate,
+} from "./work.ts";
 
 /** The states in which an operator looks for the latest jobs. A backlog of waiting ones would hide these. */
 export const RECENT_STATES: readonly JobState[] = JOB_STATES.filter((state) => state !== "waiting");
 
 /** Units of a rate's period, the longest first, with their milliseconds. */
 const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["m", 60_000], ["s", 1000]] as const;
+
+/** Sequences with which commands colour their output or move the cursor. */
+// deno-lint-ignore no-control-regex
+const ANSI_ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]/g;
 
 /** Whether no attempt follows a state, unless an operator retries the job. */
 export function hasEnded(state: JobState): boolean {
@@ -45,4 +57,20 @@ export function formatAttemptResult({ status, started, ended, reason }: Attempt)
   const ms = Math.max(0, Date.parse(ended) - Date.parse(started));
   const duration = ms < 1000 ? `${ms} ms` : `${(ms / 1000).toFixed(1)} s`;
   return `${status} after ${duration}${reason ? `: ${reason}` : ""}`;
+}
+
+/** Names the state of a job, which is `cancelling` until its worker has stopped it. */
+export function formatJobState({ state, cancelling }: JobStatus): string {
+  return cancelling ? "cancelling" : state;
+}
+
+/** Returns the first line of a reason, such as the exit status, and the last one, where most programs name an error. */
+export function summarizeReason(reason: string): string {
+  const lines = reason.split("\n");
+  return lines.length === 1 ? reason : `${lines[0]}: ${lines[lines.length - 1]}`;
+}
+
+/** Returns the output of a command as plain text. */
+export function removeColors(output: string): string {
+  return output.replace(ANSI_ESCAPES, "");
 }

@@ -5,7 +5,7 @@
  */
 import { readPayload } from "../../core/event/event.ts";
 import { JsonText, keepJsonText, parseJson } from "../../platform/encoding/json.ts";
-import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
+import { decodeEnvelopePayload, decodeJsonEscapes, parseEnvelope } from "../../protocols/hub/envelope.ts";
 
 /** Default for the maximum length of a one-line preview. */
 const MAX_PREVIEW_CHARACTERS = 300;
@@ -50,9 +50,12 @@ export interface FullPayload {
 export function formatPayloadPreview(line: string, maxLength = MAX_PREVIEW_CHARACTERS): string {
   const { text, bytes, value } = decodeLine(line);
   if (text === undefined) return `binary, ${bytes?.length} bytes`;
-  const isPlain = value === undefined || typeof value === "string" || text.length > MAX_SPACED_JSON_CHARACTERS;
+  if (value === undefined) return toSingleLine(text, maxLength);
+  const isPlain = typeof value === "string" || text.length > MAX_SPACED_JSON_CHARACTERS;
   return toSingleLine(
-    isPlain ? text : JSON.stringify(preserveNumbers(value), null, 1).replace(/\n\s*/g, " "),
+    isPlain
+      ? decodeJsonEscapes(text.slice(0, MAX_SPACED_JSON_CHARACTERS))
+      : JSON.stringify(preserveNumbers(value), null, 1).replace(/\n\s*/g, " "),
     maxLength,
   );
 }

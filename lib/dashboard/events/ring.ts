@@ -42,17 +42,14 @@ export class EventRing {
     return this.#add(event, this.#items.length);
   }
 
-  /**
-   * Adds an event before those with a later date, unless the ring has it. Returns how many events it dropped to make
-   * room, which may be this one.
-   */
-  insertByDate(event: PageEvent): number {
-    if (this.size === this.#maxItems && event.time < (this.#items[0]?.time ?? "")) return 1;
+  /** Adds an event before those with a later date, unless the ring has it. */
+  insertByDate(event: PageEvent): void {
+    if (this.size === this.#maxItems && event.time < (this.#items[0]?.time ?? "")) return;
     const index = this.#items.findLastIndex(({ time }) => time <= event.time) + 1;
     for (let same = index - 1; this.#items[same]?.time === event.time; same--) {
-      if (this.#items[same].id === event.id) return 0;
+      if (this.#items[same].id === event.id) return;
     }
-    return this.#add(event, index);
+    this.#add(event, index);
   }
 
   #add(event: PageEvent, index: number): number {

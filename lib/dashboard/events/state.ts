@@ -37,7 +37,7 @@ const RENDER_INTERVAL_MS = 250;
 /** The latest events. */
 export const tail = new Tail();
 /** A page of earlier events. */
-export const historyPager = new HistoryPager(connection.read);
+export const historyPager = new HistoryPager(connection);
 
 /** Whether the list shows the stored events of a period instead of live events. */
 export const showsHistory = computed(() =>
@@ -71,6 +71,7 @@ missedSpans.subscribe(drawMatches);
 connection.eventListeners.add((event, isLive) => {
   if (isExpired(event)) return;
   tail.addReceived(event);
+  historyPager.addReceived(event);
   if (scan?.addReceived(event, isLive)) drawMatches();
 });
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { HubAddress } from "../../backends/hub/address.ts";
-import { HubClient } from "../../backends/hub/hub_client.ts";
+import { type ClientObserver, HubClient } from "../../backends/hub/hub_client.ts";
 import { createUrlTransport } from "../../backends/hub/transport.ts";
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { PageEvent } from "./ring.ts";
@@ -44,6 +44,7 @@ export type ReadStored = (
  * Reads events in the order of the bus. If the connection closes, it connects again and goes on.
  *
  * @param onEvent called with each event; returns whether it wants more
+ * @param observer is told of the connection
  * @returns whether `onEvent` has received all requested events
  * @throws {BusError} If the hub refuses: the bus keeps no events, or the user may not read them.
  */
@@ -52,11 +53,13 @@ export async function readStored(
   { filters, from, before, texts = [], onProgress }: StoredRequest,
   onEvent: (event: PageEvent) => boolean,
   signal: AbortSignal,
+  observer: ClientObserver = {},
 ): Promise<boolean> {
   if (filters.length === 0) return true;
   if (signal.aborted) return false;
   const { promise, resolve, reject } = Promise.withResolvers<boolean>();
   const client = new HubClient({ ...createUrlTransport(address), name: "the hub" });
+  client.observers.add(observer);
   client.subscriptions.add({
     filters,
     from,

@@ -2,10 +2,15 @@
 /**
  * The view of the page: which events it lists, and which dialog is open. The URL holds the view, for sharing.
  *
+ * Each entry of the browser's history names the user who has seen it, and no other user gets its view. A link names
+ * none, so it outlasts a login.
+ *
  * @module
  */
-import { computed, signal } from "@preact/signals";
+import { computed, effect, signal } from "@preact/signals";
 import { errorMessage } from "../../platform/runtime/errors.ts";
+import { ANONYMOUS } from "../../protocols/credentials.ts";
+import { connection, isRefused } from "../state.ts";
 import type { Selection } from "./history.ts";
 import { parseSearch } from "./search.ts";
 import { formatViewHash, parseViewHash, type Period, type View } from "./view_hash.ts";
@@ -13,9 +18,29 @@ import { formatViewHash, parseViewHash, type Period, type View } from "./view_ha
 /** The period of live events. */
 export const LIVE_PERIOD: Period = { since: undefined, until: undefined };
 
+/** The name of the user: empty without a login, and `undefined` until the hub has answered. */
+const user = computed(() => {
+  const access = isRefused.value ? { name: undefined } : connection.access.value;
+  return access && (access.name === ANONYMOUS ? "" : access.name ?? "");
+});
+
 /** The view that the URL describes. */
-export const view = signal(parseViewHash(location.hash));
-addEventListener("popstate", () => view.value = parseViewHash(location.hash));
+export const view = signal(readView());
+addEventListener("popstate", () => view.value = readView());
+effect(() => {
+  const hasOwner = Boolean(history.state?.owner);
+  const current = readView();
+  // Otherwise, the page shows it already. To read it again would move a time such as `10m`.
+  if (hasOwner) view.value = current;
+});
+
+/** Returns the view of the current entry, and claims that entry. One of another user loses its view. */
+function readView(): View {
+  const [owner, name] = [history.state?.owner, user.value];
+  if (name === undefined) return parseViewHash(owner ? "" : location.hash);
+  history.replaceState({ owner: name }, "", owner && owner !== name ? location.pathname : undefined);
+  return parseViewHash(location.hash);
+}
 
 const since = computed(() => view.value.since);
 const until = computed(() => view.value.until);
@@ -43,7 +68,7 @@ export const selection = computed((): Selection => {
 
 /** Changes the view, with a new entry in the browser's history, so that Back undoes the change. */
 export function navigate(change: Partial<View>): void {
-  history.pushState(null, "", formatViewHash({ ...view.value, ...change }));
+  history.pushState({ owner: user.value }, "", formatViewHash({ ...view.value, ...change }));
   view.value = parseViewHash(location.hash);
 }
 
@@ -52,7 +77,7 @@ export function replaceView(change: Partial<View>): void {
   const changed = { ...view.value, ...change };
   if (formatViewHash(changed) === formatViewHash(view.value)) return;
   view.value = changed;
-  history.replaceState(null, "", formatViewHash(changed));
+  history.replaceState({ owner: user.value }, "", formatViewHash(changed));
 }
 
 /** Returns the URL of a view. It leaves out the query and the credentials of the page's URL, which may hold a token. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { useRef } from "preact/hooks";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
@@ -13,7 +14,7 @@ import { formatFullTime, formatRelativeTime } from "../format.ts";
 import { usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
 import { LoadNote } from "../status.tsx";
-import { ActionButton, Outcome, type Question, type Task, useAction } from "../widgets/action.tsx";
+import { ActionButton, actionCount, Confirmation, type Question, type Task, useAction } from "../widgets/action.tsx";
 import { DescriptionList } from "../widgets/controls.tsx";
 import { Dialog } from "../widgets/dialog.tsx";
 
@@ -28,35 +29,45 @@ const GONE = "This event has been published or cancelled, or your token may not 
 /** The dialog. `summary` is the event's row in the panel, which an event that a link names may not have. */
 export function EventDialog({ id, summary }: { id: string; summary: DelayedSummary | undefined }) {
   const getIntervalMs = (event: unknown) => event === "gone" ? Infinity : POLL_INTERVAL_MS;
-  const { value, error } = usePoll(() => readEvent(id, summary), getIntervalMs);
-  const close = () => navigate({ scheduled: undefined });
+  const { value, error } = usePoll(() => readEvent(id, summary), getIntervalMs, {
+    refreshOn: [summary?.cron, summary?.tz, actionCount.value],
+  });
   const action = useAction();
   const event = value === "gone" ? undefined : value;
-  const { topic = "Scheduled event", time, key, cron, tz } = event ?? summary ?? {};
-  const cancel: Task = async (ask) => {
+  const lastSeen = useRef(event);
+  lastSeen.current = event ?? lastSeen.current;
+  const { topic = "Scheduled event", time, key, cron, tz } = lastSeen.current ?? summary ?? {};
+  const cancel: Task["run"] = async (ask) => {
     if (!await ask(createQuestion(topic, cron))) return undefined;
-    if (!await connection.later.cancel(id)) {
-      throw new BusError("conflict", "Cannot cancel the event: it has already been published or cancelled.");
-    }
-    close();
+    if (await connection.later.cancel(id)) return cron === undefined ? "1 event cancelled" : "1 schedule cancelled";
+    throw new BusError("conflict", "cannot cancel the event: it has already been published or cancelled");
   };
-  const due = time && `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
+  const due = action.isDone
+    ? "never"
+    : time && `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
   const times = cron === undefined ? { ...due && { due } } : { schedule: `${cron} (${tz})`, "next run": due };
   const facts = { ...times, ...key && { key }, id };
   return (
-    <Dialog id="scheduled-event" title={topic} onClose={close}>
+    <Dialog id="scheduled-event" title={topic} onClose={() => navigate({ scheduled: undefined })}>
       <div class="detail">
-        <DescriptionList facts={[...Object.entries(facts), ...Object.entries(event?.headers ?? {})]} />
+        <DescriptionList facts={[...Object.entries(facts), ...Object.entries(lastSeen.current?.headers ?? {})]} />
         <p class="line">
-          <ActionButton class="bad" action={action} task={cancel} isDisabled={event === undefined}>
-            {cron === undefined ? "Cancel event" : "Cancel all future runs"}
-          </ActionButton>
+          {!action.isDone && (
+            <ActionButton
+              class="bad tools"
+              action={action}
+              task={{ goal: "cancel the event", run: cancel }}
+              isDisabled={event === undefined}
+            >
+              {cron === undefined ? "Cancel event" : "Cancel all future runs"}
+            </ActionButton>
+          )}
         </p>
-        <Outcome id="scheduled-outcome" action={action} />
-        {event && <Payload payload={event.payload} />}
+        <Confirmation id="scheduled-outcome" action={action} />
+        {lastSeen.current && <Payload payload={lastSeen.current.payload} />}
       </div>
       <LoadNote id="scheduled-event-note" isLoading={value === undefined} error={error}>
-        {value === "gone" && GONE}
+        {value === "gone" && !action.isDone && GONE}
       </LoadNote>
     </Dialog>
   );

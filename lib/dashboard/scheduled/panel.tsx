@@ -5,15 +5,18 @@
  */
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { isLiteral } from "../../core/filter/filter.ts";
 import { formatSize } from "../../platform/encoding/bytes.ts";
 import { hasCode } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
+import { MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { navigate, view } from "../events/view.ts";
 import { formatCount, formatFullTime, formatRelativeTime } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection, currentTime, trouble } from "../state.ts";
 import { LoadNote } from "../status.tsx";
+import { actionCount } from "../widgets/action.tsx";
 import { Button, NameCell, NO_AUTOCORRECT, Panel, RadioGroup } from "../widgets/controls.tsx";
 import { Scroller, useStableRows } from "../widgets/scroller.tsx";
 import { EventDialog } from "./event_dialog.tsx";
@@ -27,8 +30,8 @@ const PAGE_SIZE = 25;
 const NO_EVENTS: DelayedPage = { delayed: 0, recurring: 0, matching: 0, events: [] };
 
 /** A bus that cannot schedule events has none, and neither has a user who may not. */
-function listPage(query: DelayedPageQuery): Promise<DelayedPage> {
-  return connection.later.listPage(query)
+function listPage(query: DelayedPageQuery, signal: AbortSignal): Promise<DelayedPage> {
+  return connection.bindLater(signal).listPage(query)
     .catch((error) => hasCode(error, "unsupported", "forbidden") ? NO_EVENTS : Promise.reject(error));
 }
 
@@ -36,19 +39,21 @@ function listPage(query: DelayedPageQuery): Promise<DelayedPage> {
 export function Scheduled() {
   const kind = useSignal<DelayedPageQuery["kind"]>("all");
   const [typedText, setTypedText] = useState("");
-  const topic = useDebounced(typedText.trim());
+  const text = useDebounced(typedText.trim());
+  // A cron expression has stars, too.
+  const search = /\s/.test(text) || isLiteral(text) ? { topic: "", search: text } : { topic: text };
   const [offset, setOffset] = useState(0);
   const openId = view.value.scheduled;
-  const subject = [kind.value, topic, offset];
+  const subject = [kind.value, text, offset];
   const { value: page, lastValue, error } = usePoll(
-    () => listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
+    (signal) => listPage({ kind: kind.value, ...search, offset, limit: PAGE_SIZE }, signal),
     () => POLL_INTERVAL_MS,
-    { subject, refreshOn: [openId] },
+    { subject, refreshOn: [openId, actionCount.value] },
   );
   // The last page stays until the next one comes, so that the panel keeps its size.
   const { delayed, recurring, matching, events } = lastValue ?? NO_EVENTS;
   const lastOffset = Math.max(0, Math.ceil(matching / PAGE_SIZE) - 1) * PAGE_SIZE;
-  useLayoutEffect(() => setOffset(0), [kind.value, topic]);
+  useLayoutEffect(() => setOffset(0), [kind.value, text]);
   // The last page disappears when enough events have been published.
   useLayoutEffect(() => setOffset((offset) => Math.min(offset, lastOffset)), [lastOffset]);
   const rows = useStableRows("scheduled", events, "id", [...subject, page === undefined]);
@@ -68,7 +73,8 @@ export function Scheduled() {
       <input
         type="text"
         aria-label="Find scheduled events"
-        placeholder="Search by topic or topic filter"
+        placeholder="Search, or enter a topic filter"
+        maxlength={MAX_SEARCH_TERM_LENGTH}
         value={typedText}
         onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
         {...NO_AUTOCORRECT}

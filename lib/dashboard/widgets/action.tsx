@@ -1,17 +1,17 @@
 /// <reference lib="dom" />
 /**
- * Everything that the user does to the bus: one action at a time, with a question before it and an outcome after it.
+ * The changes that the user makes to the bus, each with its outcome. No button appears in the place of one that was
+ * pressed, so a second press, however late, changes nothing else.
  *
  * @module
  */
 import { signal } from "@preact/signals";
 import type { ComponentChildren, ComponentProps } from "preact";
-import { useEffect, useMemo } from "preact/hooks";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { errorMessage } from "../../platform/runtime/errors.ts";
-import { isConnected, trouble } from "../state.ts";
+import { isUnanswered } from "../connection.ts";
+import { toSentence } from "../format.ts";
 import { Button } from "./controls.tsx";
-import { Dialog } from "./dialog.tsx";
 
 /** Number of actions so far. Each change makes the page request what they may have changed, without waiting. */
 export const actionCount = signal(0);
@@ -24,26 +24,39 @@ export interface Question {
   readonly answer: string;
 }
 
-/** Does something, and returns the text that reports it. `ask` resolves with whether the user wants to go ahead. */
-export type Task = (ask: (question: Question) => Promise<boolean>) => Promise<string | undefined>;
+/** Something that the user can do. */
+export interface Task {
+  /** A verb and its object, such as `drop the job`. */
+  readonly goal: string;
+  /** Does it, and returns the text that reports it. `ask` resolves with whether the user wants to go ahead. */
+  run(ask: (question: Question) => Promise<boolean>): Promise<string | undefined>;
+}
 
 /** The state of the actions in one part of the page. */
 export class Action {
   readonly isBusy = signal(false);
   /** The report or the error of the last task. */
-  readonly outcome = signal<{ readonly text: string; readonly error?: unknown }>();
-  readonly question = signal<Question & { settle(isConfirmed: boolean): void }>();
+  readonly outcome = signal<{ readonly text: string; readonly tone: "good" | "note" | "bad" }>();
+  /** The question of the last task. It has `settle` until it is answered. */
+  readonly question = signal<Question & { readonly settle?: (isConfirmed: boolean) => void }>();
+
+  /** Whether the last task has succeeded. */
+  get isDone(): boolean {
+    return this.outcome.value?.tone === "good";
+  }
 
   /** Runs a task, unless another one is running. It never rejects. */
-  async run(task: Task): Promise<void> {
+  async run({ goal, run }: Task): Promise<void> {
     if (this.isBusy.value) return;
     this.isBusy.value = true;
-    this.outcome.value = undefined;
+    this.outcome.value = this.question.value = undefined;
     try {
-      const text = await task((question) => this.#ask(question));
-      if (text !== undefined) this.outcome.value = { text };
+      const text = await run((question) => this.#ask(question));
+      if (text !== undefined) this.outcome.value = { text, tone: "good" };
     } catch (error) {
-      this.outcome.value = { text: errorMessage(error), error };
+      // The hub may have done it nevertheless.
+      const reason = isUnanswered(error) ? `the hub has not answered the request to ${goal}` : errorMessage(error);
+      this.outcome.value = { text: toSentence(reason), tone: "bad" };
     }
     this.isBusy.value = false;
     actionCount.value++;
@@ -51,20 +64,15 @@ export class Action {
 
   async #ask(question: Question): Promise<boolean> {
     const isConfirmed = await new Promise<boolean>((settle) => this.question.value = { ...question, settle });
-    this.question.value = undefined;
+    this.question.value = question;
+    if (!isConfirmed) this.outcome.value = { text: "Nothing was changed.", tone: "note" };
     return isConfirmed;
   }
 }
 
 /** Returns the state of a component's actions. It begins anew when the component shows another subject. */
 export function useAction(subject: readonly unknown[] = []): Action {
-  const action = useMemo(() => new Action(), subject);
-  const isHealthy = isConnected.value && trouble.value === undefined;
-  useEffect(() => {
-    const error = action.outcome.value?.error;
-    if (isHealthy && error instanceof BusError && error.retryable) action.outcome.value = undefined;
-  }, [isHealthy]);
-  return action;
+  return useMemo(() => new Action(), subject);
 }
 
 interface ActionButtonProps extends Pick<ComponentProps<"button">, "id" | "class" | "children"> {
@@ -88,28 +96,34 @@ interface OutcomeProps {
   readonly children?: ComponentChildren;
 }
 
-/** The outcome of the last task, and the question of the running one. */
+/** The outcome of the last task. */
 export function Outcome({ id, class: className = "", action, children }: OutcomeProps) {
-  const [outcome, question] = [action.outcome.value, action.question.value];
-  const tone = outcome === undefined ? "note" : outcome.error === undefined ? "good" : "bad";
+  const outcome = action.outcome.value;
+  return <output id={id} class={`${className} ${outcome?.tone ?? "note"}`}>{outcome?.text ?? children}</output>;
+}
+
+/**
+ * The question of the last task, whose buttons give way to its outcome. They stand on the left, so put the button that
+ * asks on the right.
+ */
+export function Confirmation({ id, action }: Pick<OutcomeProps, "id" | "action">) {
+  const question = action.question.value;
+  const settle = question?.settle;
+  const ref = useRef<HTMLDivElement>(null);
+  // A second Enter then goes back. After the answer, the focus would be lost with its button.
+  useLayoutEffect(() => {
+    if (question !== undefined) (ref.current?.querySelector<HTMLElement>("#go-back") ?? ref.current)?.focus();
+  }, [question]);
+  if (question === undefined && action.outcome.value === undefined) return null;
   return (
-    <>
-      <output id={id} class={`${className} ${tone}`}>{outcome?.text ?? children}</output>
-      {question && (
-        <Dialog
-          id="question"
-          title={question.title}
-          closeLabel="Go back"
-          onClose={() => question.settle(false)}
-        >
-          <div class="detail">
-            <p>{question.consequence}</p>
-            <p class="line">
-              <Button id="confirm" class="bad" onClick={() => question.settle(true)}>{question.answer}</Button>
-            </p>
-          </div>
-        </Dialog>
-      )}
-    </>
+    <div id="question" class="detail" ref={ref} tabindex={-1} role="group" aria-label={question?.title}>
+      {question && <h2>{question.title}</h2>}
+      {question && <p>{question.consequence}</p>}
+      <p class="line">
+        {settle && <Button id="confirm" class="bad" onClick={() => settle(true)}>{question.answer}</Button>}
+        {settle && <Button id="go-back" onClick={() => settle(false)}>Go back</Button>}
+        <Outcome id={id} action={action} />
+      </p>
+    </div>
   );
 }

@@ -9,13 +9,12 @@ import { Outage } from "../status.tsx";
 import { Button, type PanelProps } from "./controls.tsx";
 
 interface DialogProps extends PanelProps {
-  readonly closeLabel?: string;
   /** Has to remove the dialog. */
   onClose(): void;
 }
 
 /** The dialog, which is open while it is rendered. */
-export function Dialog({ id, title, toolbar, children, closeLabel = "Close", onClose }: DialogProps) {
+export function Dialog({ id, title, toolbar, children, onClose }: DialogProps) {
   const ref = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const dialog = ref.current;
@@ -28,7 +27,7 @@ export function Dialog({ id, title, toolbar, children, closeLabel = "Close", onC
       <div class="bar still">
         <h2>{title}</h2>
         {toolbar}
-        <Button class="close" autofocus onClick={onClose}>{closeLabel}</Button>
+        <Button class="close" autofocus onClick={onClose}>Close</Button>
       </div>
       <div class="banners still">
         <Outage />

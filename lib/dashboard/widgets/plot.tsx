@@ -55,7 +55,10 @@ export function Plot({ id, label, data, createOptions }: PlotProps) {
     const instance = plot.current = new uPlot(options, data, container.current);
     const observer = new ResizeObserver(([{ contentRect }]) => instance.setSize(contentRect));
     observer.observe(container.current);
+    const darkMode = matchMedia("(prefers-color-scheme: dark)");
+    darkMode.onchange = () => instance.redraw();
     return () => {
+      darkMode.onchange = null;
       observer.disconnect();
       instance.destroy();
     };

@@ -13,10 +13,10 @@ import { formatCount, pluralize } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
 import { LoadNote } from "../status.tsx";
-import { ActionButton, actionCount, Outcome, useAction } from "../widgets/action.tsx";
+import { ActionButton, actionCount, Confirmation, Outcome, useAction } from "../widgets/action.tsx";
 import { NO_AUTOCORRECT, RadioGroup } from "../widgets/controls.tsx";
 import { Dialog } from "../widgets/dialog.tsx";
-import { changeJobs, createBulkTask, type OperatorAction, togglePause } from "./actions.ts";
+import { createBulkTask, createPauseTask } from "./actions.ts";
 import { Job, useJob } from "./job.tsx";
 import { JobList } from "./job_list.tsx";
 import { mergeRunningJobs, Workers } from "./workers.tsx";
@@ -27,7 +27,7 @@ const JOBS_PER_PAGE = 100;
 /** Time between two requests for the workers and the jobs, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
 
-/** The state of the listed jobs, for the radio buttons. Another state has another first job to select. */
+/** The state of the listed jobs, for the radio buttons. */
 const listedState = {
   get value() {
     return view.value.state;
@@ -50,13 +50,15 @@ export function MissingGroupDialog({ name, isLoading, error }: { name: string; i
   );
 }
 
-/** The dialog. The URL holds the state of the listed jobs, and the selected job: at first the newest. */
+/** The dialog. The URL holds the state of the listed jobs, and the job that the user has selected. */
 export function GroupDialog({ group }: { group: GroupStatus }) {
   const { name, filters, paused, jobs: counts } = group;
   const { state, job: selectedId } = view.value;
   const [typedText, setTypedText] = useState("");
   const search = useDebounced(typedText.trim());
-  const action = useAction([state, search]);
+  const [pauseAction, bulkAction] = [useAction(), useAction([state, search])];
+  // A click on the row of a changed job brings its buttons back.
+  const [selectionCount, setSelectionCount] = useState(0);
   const [limit, setLimit] = useState(JOBS_PER_PAGE);
   useLayoutEffect(() => setLimit(JOBS_PER_PAGE), [state, search]);
   const { value: response, lastValue, error } = usePoll(
@@ -68,18 +70,10 @@ export function GroupDialog({ group }: { group: GroupStatus }) {
   const selected = useJob(name, selectedId, jobs?.find(({ id }) => id === selectedId)?.state);
   const workers = lastValue &&
     mergeRunningJobs(lastValue.workers, [...jobs ?? [], ...selected.value ? [selected.value] : []]);
-  useLayoutEffect(() => {
-    if (selectedId === undefined && search === typedText.trim()) replaceView({ job: jobs?.at(0)?.id });
-  }, [jobs]);
 
-  const changeJob = async (change: OperatorAction, id: string) => {
-    const report = await changeJobs(name, change, [id]);
-    if (change === "drop" && view.value.job === id) {
-      // The button is about to be removed, and the focus would be lost with it.
-      document.getElementById("jobs-scroller")?.focus();
-      replaceView({ job: undefined });
-    }
-    return report;
+  const selectJob = (id: string) => {
+    replaceView({ job: id });
+    setSelectionCount(selectionCount + 1);
   };
   const changeSearch = (text: string) => {
     setTypedText(text);
@@ -101,9 +95,20 @@ export function GroupDialog({ group }: { group: GroupStatus }) {
   const bar = (
     <>
       <span class="facts note">{facts.filter(Boolean).join(" · ")}</span>
-      <ActionButton id="pause-group" class={paused ? "primary" : ""} action={action} task={() => togglePause(group)}>
-        {paused ? "Resume" : "Pause"}
-      </ActionButton>
+      <span class="tools">
+        <ActionButton id="pause-group" action={pauseAction} task={createPauseTask(name, "pause")} isDisabled={!!paused}>
+          Pause
+        </ActionButton>
+        <ActionButton
+          id="resume-group"
+          class={paused ? "primary" : ""}
+          action={pauseAction}
+          task={createPauseTask(name, "resume")}
+          isDisabled={!paused}
+        >
+          Resume
+        </ActionButton>
+      </span>
     </>
   );
   return (
@@ -120,19 +125,28 @@ export function GroupDialog({ group }: { group: GroupStatus }) {
           id="job-search"
           type="text"
           aria-label="Search jobs"
-          placeholder="Search topics, payloads and failures"
+          placeholder="Search ids, topics, payloads and output"
           maxlength={MAX_SEARCH_TERM_LENGTH}
           value={typedText}
           onInput={({ currentTarget }) => changeSearch(currentTarget.value)}
         />
         {/* Beside a search, "all" would seem to mean its results. */}
-        {state === "dead" && search === "" &&
-          ([["retry", "Retry all"], ["drop", "Drop all"]] as const).map(([change, label]) => (
-            <ActionButton key={change} action={action} task={createBulkTask(name, change)} isDisabled={!counts.dead}>
-              {label}
-            </ActionButton>
-          ))}
+        {state === "dead" && search === "" && (
+          <span class="tools">
+            {([["retry", "Retry all"], ["drop", "Drop all"]] as const).map(([change, label]) => (
+              <ActionButton
+                key={change}
+                action={bulkAction}
+                task={createBulkTask(name, change)}
+                isDisabled={!counts.dead}
+              >
+                {label}
+              </ActionButton>
+            ))}
+          </span>
+        )}
       </div>
+      <Confirmation id="bulk-outcome" action={bulkAction} />
       <div class="panes">
         <JobList
           key={`${state} ${search}`}
@@ -140,15 +154,16 @@ export function GroupDialog({ group }: { group: GroupStatus }) {
           isSearch={search !== ""}
           error={error}
           onMore={response?.hasMore ? () => setLimit(limit + JOBS_PER_PAGE) : undefined}
+          onSelect={selectJob}
           onStop={() => changeSearch("")}
         />
         <div id="job" tabindex={0} role="region" aria-label="Selected job">
-          {selectedId !== undefined && (
-            <Job key={selectedId} group={name} result={selected} action={action} change={changeJob} />
-          )}
+          {selectedId === undefined
+            ? <p id="job-note" class="empty">Select a job to see its payload and its attempts.</p>
+            : <Job key={`${selectedId} ${selectionCount}`} group={name} result={selected} />}
         </div>
       </div>
-      <Outcome id="group-note" class="bar" action={action}>
+      <Outcome id="group-note" class="bar" action={pauseAction}>
         {paused && "The group is paused. Running jobs continue, and no new job starts."}
       </Outcome>
     </Dialog>

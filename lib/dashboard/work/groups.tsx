@@ -89,7 +89,7 @@ function Row({ group, isGone }: { group: GroupWithRate; isGone: boolean }) {
   return (
     <tr class={isGone ? "gone" : undefined} onClick={() => navigate({ group: name })}>
       <NameCell name={name} aria-haspopup="dialog" />
-      <td class={paused ? "cut warn" : "cut note"}>{formatGroupLimits(group)}</td>
+      <td class={paused ? "limits cut warn" : "limits cut note"}>{formatGroupLimits(group)}</td>
       <td class="number minor worker-count">{workers === 0 ? <b class="warn">0</b> : formatCount(workers)}</td>
       <td class="number">{formatCount(jobs.waiting)}</td>
       <td class="number minor">{formatCount(jobs.running)}</td>

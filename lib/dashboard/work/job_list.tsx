@@ -3,9 +3,10 @@
  *
  * @module
  */
+import { formatJobState, removeColors, summarizeReason } from "../../core/work/format.ts";
 import { FINISHED_JOB_STATES, type ListedJob } from "../../core/work/work.ts";
 import { toSingleLine } from "../events/payload.ts";
-import { replaceView, view } from "../events/view.ts";
+import { view } from "../events/view.ts";
 import { formatEventTime, pluralize } from "../format.ts";
 import { connection } from "../state.ts";
 import { limitToToken, LoadNote } from "../status.tsx";
@@ -19,12 +20,13 @@ interface JobListProps {
   readonly error: string | undefined;
   /** Lists older jobs, too; `undefined` if there are none. */
   readonly onMore: (() => void) | undefined;
+  onSelect(id: string): void;
   /** Ends the search. */
   onStop(): void;
 }
 
 /** The list. */
-export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps) {
+export function JobList({ jobs, isSearch, error, onMore, onSelect, onStop }: JobListProps) {
   const rows = useStableRows("jobs", jobs ?? [], "id");
   const { state } = view.value;
   // NATS remembers no finished jobs, and other buses only the last ones.
@@ -33,7 +35,9 @@ export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps)
   const emptyNote = limitToToken(isSearch ? "No job matches" : noJobs);
   return (
     <Scroller id="jobs" label="Jobs, newest first. Use the arrow keys to move; Enter shows a job.">
-      <ol id="jobs">{rows.map(({ row, isGone }) => <Row key={row.id} job={row} isGone={isGone} />)}</ol>
+      <ol id="jobs">
+        {rows.map(({ row, isGone }) => <Row key={row.id} job={row} isGone={isGone} onSelect={onSelect} />)}
+      </ol>
       <LoadNote id="jobs-note" isLoading={jobs === undefined && !isSearch} error={error}>
         {jobs?.length === 0 && emptyNote}
         {Boolean(jobs?.length) && !connection.mayRead(">") && `${limitToToken("The list has only the jobs")} `}
@@ -52,14 +56,14 @@ export function JobList({ jobs, isSearch, error, onMore, onStop }: JobListProps)
   );
 }
 
-function Row({ job, isGone }: { job: ListedJob; isGone: boolean }) {
+function Row({ job, isGone, onSelect }: { job: ListedJob; isGone: boolean; onSelect(id: string): void }) {
   const { id, time, topic, state, failures, reason = "", preview = "" } = job;
-  const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
-    .join(": ");
+  const summary = summarizeReason(removeColors(reason));
+  const failureSummary = [failures > 0 && pluralize(failures, "failure"), summary].filter(Boolean).join(": ");
   return (
     <li class={isGone ? "gone" : undefined}>
-      <Button class="job" tabindex={-1} aria-current={id === view.value.job} onClick={() => replaceView({ job: id })}>
-        <b class="state" data-status={state}>{state}</b>
+      <Button class="job" tabindex={-1} aria-current={id === view.value.job} onClick={() => onSelect(id)}>
+        <b class="state" data-status={state}>{formatJobState(job)}</b>
         <TruncatedName class="topic code" name={topic} />
         <span class="time code">{formatEventTime(time)}</span>
         <span class="payload code cut">{toSingleLine(preview.replace(/\s+/g, " "))}</span>

@@ -13,6 +13,8 @@ export interface DelayedPageQuery {
   readonly kind: typeof DELAYED_KINDS[number];
   /** A filter with wildcards, or else a part of the topic. */
   readonly topic: string;
+  /** Words that an event has in its id, topic, key, schedule or payload, in any case. */
+  readonly search?: string | undefined;
   /** Number of matching events before the page. */
   readonly offset: number;
   /** Maximum number of events on the page. */

@@ -282,7 +282,13 @@ export function extractSearchableText(line: string): string {
   // Within a string, the quotes would have backslashes.
   const start = line.indexOf(',"payload":') + ',"payload":'.length;
   const end = line.lastIndexOf(',"at":"');
-  return line.slice(start, end < start ? -1 : end).replace(BASE64_FIELD_PATTERN, "");
+  return decodeJsonEscapes(line.slice(start, end < start ? -1 : end).replace(BASE64_FIELD_PATTERN, ""));
+}
+
+/** Replaces the escapes that JSON allows and does not need, such as Python's `\u00fc`, and the `\/` of PHP. */
+export function decodeJsonEscapes(json: string): string {
+  const escapes = /\\\\|(?:\\u[\da-fA-F]{4}|\\\/){1,1000}/g;
+  return json.replace(escapes, (found) => found === "\\\\" ? found : JSON.parse(`"${found}"`));
 }
 
 /** Returns the fields of a JSON value; none, if it is not an object. */

@@ -1,14 +1,15 @@
 /**
- * Searches events for texts: those of a replay, and those of jobs.
+ * Searches events for texts: those of a replay, of jobs and of schedules.
  *
  * @module
  */
 import type { RawEvent } from "../../core/event/event.ts";
-import type { JobStatus, ListedJob } from "../../core/work/work.ts";
+import { removeColors } from "../../core/work/format.ts";
+import type { JobStatus, ListedJob, RawWorkGroups } from "../../core/work/work.ts";
 import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
+import { decodeJsonEscapes, extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
 import type { FrameCache } from "./delivery/frames.ts";
 
 /** Interval of progress reports, in milliseconds. */
@@ -20,6 +21,9 @@ const CHUNK_CHARACTERS = 64 * 1024;
 /** Maximum characters of a preview, and of its part before a match. A phone shows about 45. */
 const PREVIEW_CHARACTERS = 200;
 const CONTEXT_CHARACTERS = 20;
+
+/** Minimum length of a word that matches a part of an id. */
+const MIN_ID_CHARACTERS = 8;
 
 /** The search in one replay. */
 export class ReplaySearch {
@@ -59,28 +63,76 @@ export class ReplaySearch {
 }
 
 /**
- * Returns up to `limit` jobs that have each word of `search` in their topic, payload or last failure. A preview shows a
- * match in the payload, or else its start.
+ * Returns up to `limit` jobs that have each word of `search` in a text that the dashboard shows. A preview shows a match
+ * in the payload, or else its start.
  */
 export async function searchJobs(
-  payloads: AsyncIterable<[JobStatus, Uint8Array | undefined]>,
-  search: string,
-  limit: number,
+  groups: RawWorkGroups,
+  group: string,
+  jobs: readonly JobStatus[],
+  { search, limit }: { readonly search: string; readonly limit: number },
 ): Promise<ListedJob[]> {
-  const patterns = search.match(/\S+/g)?.map(compileSearchTerm) ?? [];
+  const patterns = compileSearch(search);
   const found = [];
-  for await (const [job, payload] of payloads) {
+  for await (const [job, payload] of groups.payloads(group, jobs)) {
     if (isTurnOver()) await waitForTurn();
     const text = payload && tryDecodeUtf8(payload);
-    let index = 0;
-    for (const pattern of patterns) {
-      if (index < 0 || pattern.test(job.topic) || pattern.test(job.reason ?? "")) continue;
-      index = await findSearchTerm(text ?? "", pattern);
+    const wanted = await listMissingTerms(omitIdTerms(patterns, job.id), [
+      job.topic,
+      job.worker,
+      removeColors(job.reason ?? ""),
+    ]);
+    const spellings = wanted.length === 0 ? [] : listSpellings(text);
+    let missing = await listMissingTerms(wanted, spellings);
+    const inPayload = wanted.findLast((pattern) => !missing.includes(pattern));
+    // To look up each job of a backlog would take minutes, and hardly any of them has an attempt.
+    if (missing.length > 0 && !groups.storesNoAttempts && (job.state !== "waiting" || job.failures > 0)) {
+      const { attempts = [] } = await groups.job(group, job.id) ?? {};
+      const texts = attempts.flatMap(({ worker, reason, output }) => [worker, reason, removeColors(output)]);
+      missing = await listMissingTerms(missing, texts);
     }
-    if (index >= 0) found.push({ ...job, preview: text && cutPreview(text, index) });
+    if (missing.length > 0) continue;
+    found.push({
+      ...job,
+      preview: text && (inPayload && await findPreview(spellings, inPayload) || cutPreview(text, 0)),
+    });
     if (found.length >= limit) break;
   }
   return found;
+}
+
+/** Returns an expression for each word of a search. */
+export function compileSearch(search: string): RegExp[] {
+  return search.match(/\S+/g)?.map(compileSearchTerm) ?? [];
+}
+
+/** Returns the expressions that do not name an id. A short one, such as `42`, would be in many ids by chance. */
+export function omitIdTerms(patterns: readonly RegExp[], id: string): RegExp[] {
+  return patterns.filter((pattern) => (id.match(pattern)?.[0].length ?? 0) < Math.min(MIN_ID_CHARACTERS, id.length));
+}
+
+/** Returns the expressions that match none of some texts. Yields between turns. */
+export async function listMissingTerms(
+  patterns: readonly RegExp[],
+  texts: readonly (string | undefined)[],
+): Promise<RegExp[]> {
+  const missing = new Set(patterns);
+  for (const text of texts) {
+    for (const pattern of missing) if (text && await findSearchTerm(text, pattern) >= 0) missing.delete(pattern);
+  }
+  return [...missing];
+}
+
+/** Returns a payload as it reads if it is JSON, and as it is written. The dashboard shows both. */
+export function listSpellings(text = ""): string[] {
+  return [...new Set([decodeJsonEscapes(text), text])];
+}
+
+async function findPreview(texts: readonly string[], pattern: RegExp): Promise<string | undefined> {
+  for (const text of texts) {
+    const index = await findSearchTerm(text, pattern);
+    if (index >= 0) return cutPreview(text, index);
+  }
 }
 
 function cutPreview(text: string, matchIndex: number): string {

@@ -91,6 +91,7 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   await t.step("a dead job with its payload and output", async () => {
     await page.locator("#groups button").click();
     await page.locator("#job-states").getByText("Dead").click();
+    await page.locator("#jobs .job", { hasText: "dead" }).click();
     await says(page, "#attempts .result", /no disk$/);
     await check(page, "the jobs of a group");
     await page.getByRole("button", { name: "Drop all" }).click();

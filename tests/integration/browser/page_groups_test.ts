@@ -52,7 +52,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await page.locator("#jobs").getByText("image.b").click();
     await says(page, "#job h3", "image.b");
     await click(page, "Retry");
-    await says(page, "#group-note", "1 job queued for retry");
+    await says(page, "#job-outcome", "1 job queued for retry");
     await groupsAre(page, ["resize 2 0 0 2"]);
     await page.locator("#jobs").getByText("image.a").click();
     await says(page, "#job h3", "image.a");
@@ -108,6 +108,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await groupsAre(page, ["resize 10/m, 4 at once 0 1 0 0"]);
     await page.locator("#groups button").click();
     await jobsAre(page, "Recent", ["running image.b", "done image.a"]);
+    await page.locator("#jobs .job").first().click();
     await says(page, "#job-payload", "<i>image.b</i>");
     job.log("<b>one</b>\n");
     await says(page, "#attempts pre", "<b>one</b>\n");
@@ -120,6 +121,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await says(page, "#job .state", "cancelled");
     await jobsAre(page, "Cancelled", ["cancelled image.b"]);
     await jobsAre(page, "Done", ["done image.a"]);
+    await page.locator("#jobs .job").first().click();
     await says(page, "#job-payload", "<i>image.a</i>");
 
     await click(page, "Pause");
@@ -141,6 +143,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await using tabs = await Tabs.of(browser, hub.url);
     const page = await tabs.openConnected();
     await page.locator("#groups button").click();
+    await page.locator("#jobs .job").first().click();
     await says(page, "#attempts pre", "hangs");
     await click(page, "Restart");
     await says(page, "#job", /restarts once its worker has stopped it/);

@@ -43,6 +43,7 @@ Deno.test("the links of the dashboard", async (t) => {
   await t.step("the URL names the open job; Back and Escape close it", async () => {
     await using page = await open(origin);
     await page.locator("#groups button").click();
+    await page.locator("#jobs .job").first().click();
     await says(page, "#job h3", "image.b");
     assert.deepEqual(readHash(page), { group: "resize", job: running.id });
     await page.locator("#jobs").getByText("image.a").click();
@@ -89,6 +90,7 @@ Deno.test("the links of the dashboard", async (t) => {
     await tailIs(page, ["image.a one"], "#past");
     await page.locator("#past .event").click();
     await page.locator("#groups button").click();
+    await page.locator("#jobs .job").first().click();
     await says(page, "#job h3", "image.b");
     assert.equal(await page.locator("#past .detail").count(), 1);
   });
@@ -101,8 +103,8 @@ Deno.test("the links of the dashboard", async (t) => {
     await says(page, "#scheduled-event dl", /^schedule0 3 29 2 \*/);
     await page.getByRole("button", { name: "Cancel all future runs" }).click();
     await page.getByRole("button", { name: "Cancel 1 schedule" }).click();
-    await page.locator("#scheduled-event").waitFor({ state: "detached" });
-    await page.goBack();
+    await says(page, "#scheduled-outcome", "1 schedule cancelled");
+    await page.reload();
     await says(page, "#scheduled-event-note", /^This event has been published or cancelled/);
   });
 });

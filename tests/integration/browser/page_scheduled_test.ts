@@ -42,6 +42,7 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     await click(page, "Cancel all future runs");
     await click(page, "Cancel 1 schedule");
     await scheduledAre(page, ["image binary, 2 bytes once"]);
+    await click(page, "Close");
     await click(page, "image");
     await click(page, "Cancel event");
     await click(page, "Cancel 1 delayed event");

@@ -75,7 +75,7 @@ Deno.test("the dashboard of a shop", async (t) => {
 
   await t.step("a topic of numbers has a plot of its stored and live values", async () => {
     await desktop.locator("#topics").getByRole("button", { name: SENSORS[0] }).click();
-    await says(desktop, "#values-note", "4 values from -2 to 5");
+    await says(desktop, "#values-note", /^4 values from -2 to 5, the highest at /);
     await bus.publish(SENSORS[0], "7.5");
     await says(desktop, "#value b", "7.5");
     await desktop.locator("#values .u-over").hover({ position: { x: 2, y: 20 } });
@@ -90,7 +90,7 @@ Deno.test("the dashboard of a shop", async (t) => {
       const topic = `close.${values[0]}`;
       for (const value of values) await bus.publish(topic, String(value));
       await desktop.locator("#topics").getByRole("button", { name: topic }).click();
-      await says(desktop, "#values-note", `2 values from ${values.join(" to ")}`);
+      await says(desktop, "#values-note", new RegExp(`^${RegExp.escape(`2 values from ${values.join(" to ")},`)}`));
     }
   });
 

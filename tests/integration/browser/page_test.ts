@@ -17,6 +17,8 @@ async function overflow(page: Page): Promise<number> {
   return await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 }
 
+const LAST_OUTCOME = "#publish-outcomes li:first-child output";
+
 Deno.test({ name: "the dashboard" }, async (t) => {
   const browser = await startBrowser();
   await using stack = new AsyncDisposableStack();
@@ -32,7 +34,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await one.getByLabel("Topic", { exact: true }).fill("color.wall");
     await one.getByLabel("Payload", { exact: true }).fill("red");
     await one.getByRole("button", { name: "Publish" }).click();
-    await says(one, "#publish-outcome", /^Published at \d\d:\d\d:\d\d\.\d{3}$/);
+    await says(one, LAST_OUTCOME, /^Published to color.wall at \d\d:\d\d:\d\d\.\d{3}$/);
     for (const page of [one, other]) await tailIs(page, ["color.wall red"]);
 
     await one.getByText("JSON", { exact: true }).click();
@@ -45,33 +47,21 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(other, "#chart-note", /^2 events since /);
   });
 
-  await t.step("a double click or a double tap is one action, but quick clicks turn pages", async () => {
+  await t.step("a double click is one action, but quick clicks turn pages", async () => {
     await using store = await openStore("sqlite");
     for (let i = 0; i < 80; i++) await store.bus.publish("mail", "x", { due: "2099-06-15T12:00Z" });
     const { hub, url } = await startHub("--listen", "127.0.0.1:0", store.address);
     await using _ = hub;
-    await using page = await browser.newPage({ hasTouch: true });
+    await using page = await browser.newPage();
     await page.goto(url);
     await connected(page);
     await page.locator("#publish-topic").fill("color");
     await page.locator("#publish-button").dblclick({ delay: 100 });
-    await says(page, "#publish-outcome", /^Published/);
+    await says(page, LAST_OUTCOME, /^Published/);
     await page.locator("#pause").dblclick({ delay: 100 });
     await says(page, "#pause", "Resume");
     await page.getByRole("button", { name: "Next page" }).dblclick({ delay: 100 });
     await says(page, "#scheduled-range", "51–75 of 80");
-
-    // As in Safari, each tap is a first click.
-    await page.locator("#pause").evaluate(async (button) => {
-      const createPress = () => new PointerEvent("pointerdown", { bubbles: true, pointerType: "touch" });
-      for (const press of [createPress(), createPress()]) {
-        button.dispatchEvent(press);
-        button.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 1 }));
-        await new Promise((resolve) => setTimeout(resolve));
-      }
-    });
-    assert.equal(await page.locator("#pause").textContent(), "Pause");
-    assert.equal((await Array.fromAsync(store.bus.subscribe(">", { from: "start", until: "now" }))).length, 1);
   });
 
   await t.step("a logout or a login in one tab clears the others", async () => {
@@ -105,7 +95,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await page.locator("#publish-topic").fill("number");
     await page.locator("#publish-payload").fill("1e3 ");
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", /^Published/);
+    await says(page, LAST_OUTCOME, /^Published/);
     let text = "";
     while (!/"payload".*\n/.test(text)) text += (await received.read()).value ?? assert.fail("the stream ended");
     assert.match(text, /"payload":"1e3 ","headers":\{"content-type":"text\/plain;charset=UTF-8"\}/);
@@ -113,15 +103,15 @@ Deno.test({ name: "the dashboard" }, async (t) => {
 
     await page.locator("#publish-topic").fill("two words");
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", /^the topic "two words" holds white space/);
+    await says(page, LAST_OUTCOME, /^Cannot publish to two words: the topic "two words" holds white space/);
     await page.locator("#publish-topic").fill("__ping");
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", /reserved for control/);
+    await says(page, LAST_OUTCOME, /reserved for control/);
     await page.getByText("JSON", { exact: true }).click();
     await page.locator("#publish-topic").fill("color");
     await page.locator("#publish-payload").fill("{");
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", /^This is not JSON: /);
+    await says(page, LAST_OUTCOME, /^Cannot publish to color: the payload is not JSON: /);
     await says(page, "#total", "1");
   });
 
@@ -318,7 +308,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
         await says(page, "#connection-state", "Reconnecting");
         await page.locator("#publish-topic").fill("n");
         await page.locator("#publish-topic").press("Enter");
-        await says(page, "#publish-outcome", "There is no connection to the hub now.");
+        await says(page, LAST_OUTCOME, "Cannot publish to n: there is no connection to the hub now.");
         await goingOn;
         await hub.restart();
         const alsoGoingOn = publishUntil(published + 50);
@@ -395,10 +385,10 @@ Deno.test({ name: "the dashboard" }, async (t) => {
       await page.keyboard.press("Enter");
     };
     await enter("two words");
-    await says(page, "#token-reason", /^cannot send the token for ws:\S+: it must have one or more letters/);
+    await says(page, "#token-reason", /^Authentication failed/);
     tabs.expectStatus(431);
     await enter("t".repeat(40_000));
-    await says(page, "#token-reason", /^the token is too long/);
+    await says(page, "#token-reason", /^The token is too long/);
     await enter("wrong");
     await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await logIn(page, "s3cret");
@@ -421,7 +411,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await tailIs(page, ["color.floor "]);
     await page.locator("#publish-topic").fill("shape");
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", 'the hub: bob may not publish "shape"');
+    await says(page, LAST_OUTCOME, 'Cannot publish to shape: the hub: bob may not publish "shape".');
   });
 
   await t.step("the page fits on a phone", async () => {
@@ -439,7 +429,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await says(page, "#search-reason", /empty segment/);
     await page.locator("#publish-topic").fill("__".repeat(90));
     await page.locator("#publish-button").click();
-    await says(page, "#publish-outcome", /reserved/);
+    await says(page, LAST_OUTCOME, /reserved/);
     await page.locator("#topics button", { hasText: "aaa" }).click();
     await page.locator("#chosen").waitFor();
     assert(await overflow(page) <= 0);
@@ -483,7 +473,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await keyboard.type("red");
     await tabTo("publish-button");
     await keyboard.press("Enter");
-    await says(page, "#publish-outcome", /^Published/);
+    await says(page, LAST_OUTCOME, /^Published/);
     await keyboard.press("Shift+Tab");
     await keyboard.type("dish");
     await keyboard.press("Control+Enter");

@@ -26,6 +26,7 @@ Deno.test("the webhook example leads to a retried job and its output in the brow
   await page.getByLabel("Token", { exact: true }).fill(token);
   await page.getByLabel("Token", { exact: true }).press("Enter");
   await page.getByRole("button", { name: "deploy", exact: true }).click();
+  await page.locator("#jobs .job").first().click();
   await says(page, "#job .state", "done");
   assert.deepEqual(await page.locator("#jobs .topic").allTextContents(), ["github.shop"]);
   await says(page, "#job-payload", 'ref: "refs/heads/main"');

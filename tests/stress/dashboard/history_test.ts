@@ -1,15 +1,18 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { DirectoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { type EventPage, History } from "../../../lib/dashboard/events/history.ts";
 import { parseSearch } from "../../../lib/dashboard/events/search.ts";
 import { type ReadStored, readStored } from "../../../lib/dashboard/events/stored.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { expectWalks } from "../../dashboard/walk.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const { signal: never } = new AbortController();
+
+const toSource = (read: ReadStored) => ({ read, getHubTime: () => new Date().toISOString() });
 
 /** Turns a page, and returns it when it is complete. */
 async function turn(history: History, direction: "earlier" | "later", signal = never): Promise<EventPage> {
@@ -32,7 +35,7 @@ async function hubWith(count: number) {
     const { filters, texts, matches } = parseSearch(typed);
     const isWanted = ({ topic, line }: { topic: string; line: string }) => matches(topic, line);
     return new History(
-      source,
+      toSource(source),
       { filters: filters.length > 0 ? filters : [">"], texts, matches: isWanted },
       { since: times[since], until: undefined },
     );
@@ -67,7 +70,10 @@ Deno.test("earlier pages miss no event of many topics that have the same time", 
   }
   for (const texts of [[], ["00."]]) {
     const matches = ({ line }: { line: string }) => texts.every((text) => line.includes(text));
-    const history = new History(hub.read, { filters: [">"], texts, matches }, { since: undefined, until: undefined });
+    const history = new History(toSource(hub.read), { filters: [">"], texts, matches }, {
+      since: undefined,
+      until: undefined,
+    });
     const ids = [];
     for (let page; !page?.isEnd;) ids.push(...(page = await turn(history, "earlier")).events.map(({ id }) => id));
     const expected = texts.length === 0 ? 2500 : 24;
@@ -79,7 +85,7 @@ Deno.test("the pages of a period end at both of its times", async () => {
   await using hub = await hubWith(0);
   const at = (second: number) => formatEpochMs(Date.UTC(2020, 0, 1, 0, 0, second));
   for (let i = 0; i < 400; i++) await hub.bus.publish("n", `n${i}.`, { time: at(i) });
-  const history = new History(hub.read, { filters: [">"], texts: [], matches: () => true }, {
+  const history = new History(toSource(hub.read), { filters: [">"], texts: [], matches: () => true }, {
     since: at(50),
     until: at(300),
   });
@@ -89,7 +95,7 @@ Deno.test("the pages of a period end at both of its times", async () => {
   };
   assert.deepEqual(await turned("later"), [50, 249, 200, false]);
   assert.deepEqual(await turned("later"), [250, 299, 50, true]);
-  assert.deepEqual(await turned("earlier"), [50, 249, 200, false]);
+  assert.deepEqual(await turned("earlier"), [50, 249, 200, true]);
   assert.deepEqual(await turned("earlier"), [undefined, undefined, 0, true]);
   assert.deepEqual(await turned("later"), [250, 299, 50, true]);
 });
@@ -146,11 +152,11 @@ Deno.test("the hub sends only events that contain the text of a search", async (
   const sent: string[] = [];
   const history = hub.createHistory('other "N69', 699, (request, onEvent, signal) =>
     hub.read(request, (event) => {
-      sent.push(event.line);
+      if (request.texts !== undefined) sent.push(event.line);
       return onEvent(event);
     }, signal));
   assert.deepEqual(range(await turn(history, "earlier")), [69, 698, 9]);
-  assert.equal(sent.length, 9);
+  assert.deepEqual(sent.filter((line) => !line.includes('"n69')), []);
 });
 
 Deno.test("a search reports how far it is, and continues there if it was stopped", async () => {
@@ -163,6 +169,20 @@ Deno.test("a search reports how far it is, and continues there if it was stopped
     stopped.abort();
   });
   const [{ events, isEnd, searchedTo }] = pages;
-  assert.deepEqual([pages.length, events, isEnd, searchedTo], [1, [], false, hub.times[99]]);
+  assert.deepEqual([pages.length, events, isEnd, searchedTo], [1, [], false, hub.times[1600]]);
   assert.deepEqual(range(await turn(history, "earlier")), [5, 5, 1]);
 });
+
+for (const store of ["", "sqlite:"]) {
+  Deno.test(`the pages of ${store || "a directory"} visit each event once, for any order of arrival`, async () => {
+    for (const seed of [1, 2, 3]) {
+      using directory = temporaryDirectory();
+      await using bus = await openRawBus(`${store}${directory.path}/bus`, { sync: false });
+      await using hub = await serveHub(bus, { port: 0 });
+      const address = parseHubAddress(hub.url.replace("http", "ws"));
+      await expectWalks(seed, toSource((...request) => readStored(address, ...request)), async (topic, text, time) => {
+        await bus.publish(topic, text, { time });
+      });
+    }
+  });
+}

@@ -5,7 +5,7 @@
  */
 import { type EventHeaders, readPayload } from "../../../core/event/event.ts";
 import { encodeTerminalSafeJson, formatPayloadFields } from "../../../core/event/json.ts";
-import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
+import { formatAttemptResult, formatGroupLimits, lacksAttempts, summarizeReason } from "../../../core/work/format.ts";
 import { quoteFilters } from "../../../core/work/group_filters.ts";
 import type { Attempt, GroupStatus, JobDetails, ListedJob } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
@@ -157,12 +157,6 @@ function fitCell(text: string, width: number): string {
 
 function formatAge(time: string, now: number): string {
   return time === "" ? "" : formatDuration(now - Date.parse(time));
-}
-
-/** Returns the first line of a reason, such as the exit status, and the last one, where most programs name an error. */
-function summarizeReason(reason: string): string {
-  const lines = reason.split("\n");
-  return lines.length === 1 ? reason : `${lines[0]}: ${lines[lines.length - 1]}`;
 }
 
 /** Replaces tabs and newlines: a client can choose the name of its worker, and must not add columns or lines. */

@@ -25,6 +25,7 @@ import {
   describe,
   describeOptional,
   type Fields,
+  SEARCH,
   TEXT_CONTENT,
   TIME,
   TIME_PARAMETER,
@@ -568,6 +569,10 @@ export const GET_DELAYED_PAGE = {
   query: v.strictObject({
     kind: v.optional(describe(createEnumParameter(DELAYED_KINDS), "A `delayed` event is published once."), "all"),
     topic: v.optional(describe(v.string(), "A filter with wildcards, or else a part of the topic.", "order.>"), ""),
+    search: describeOptional(
+      SEARCH,
+      "Words that an event has in its id, topic, key, schedule or payload, in any case.",
+    ),
     offset: v.optional(describe(createIntegerParameter("a number of events", 0), "Skips so many matching events."), 0),
     limit: v.optional(
       describe(createIntegerParameter("a number of events from 1 to 100", 1, 100), "Maximum number of events."),

@@ -6,6 +6,7 @@
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { restoreOffsetSign } from "../../../platform/time/parse.ts";
 import { restorePlusSigns } from "../../http/event_message.ts";
+import { MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
 import * as v from "./valibot.ts";
 
 /** Adds a description and examples to a schema. */
@@ -89,6 +90,12 @@ export function createCheckedName(check: (name: string) => void) {
 
 /** A parameter without spaces, in which a `+` needs no escape. */
 export const WORD = v.pipe(v.string(), v.transform(restorePlusSigns));
+
+/** The words of a search. */
+export const SEARCH = v.pipe(
+  v.string(),
+  v.maxLength(MAX_SEARCH_TERM_LENGTH, `at most ${MAX_SEARCH_TERM_LENGTH} characters`),
+);
 
 /** A time or a duration in a query, in which the `+` of an offset needs no escape. */
 export const TIME_PARAMETER = v.pipe(v.string(), v.transform(restoreOffsetSign));

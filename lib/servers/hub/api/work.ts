@@ -17,7 +17,6 @@ import {
   OPEN_JOB_STATES,
   type WorkerStatus,
 } from "../../../core/work/work.ts";
-import { MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
 import {
   BODY_ERRORS,
   BUS_ERRORS,
@@ -43,6 +42,7 @@ import {
   describe,
   describeOptional,
   type Fields,
+  SEARCH,
   TIME,
   TIME_PARAMETER,
   WORD,
@@ -373,8 +373,8 @@ export const LIST_JOBS = {
     limit: describeOptional(createIntegerParameter("a number of jobs, at least 1", 1), "Maximum number of jobs.", 100),
     order: v.optional(describe(createEnumParameter(["oldest", "newest"]), "The event that comes first."), "oldest"),
     search: describeOptional(
-      v.pipe(v.string(), v.maxLength(MAX_SEARCH_TERM_LENGTH, `at most ${MAX_SEARCH_TERM_LENGTH} characters`)),
-      "Words that a job has in its topic, payload or `reason`, in any case. Adds `preview`, even if it is empty.",
+      SEARCH,
+      "Words that a job has in its id, topic, payload, `reason` or attempts, in any case. Adds `preview`, even if it is empty.",
     ),
   }),
   responses: {

@@ -10,7 +10,7 @@ import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
-import { concatBytes, decodePreview } from "../../../platform/encoding/bytes.ts";
+import { concatBytes, decodePreview, tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
 import { createUncachedResponse } from "../../http/app.ts";
@@ -22,6 +22,7 @@ import {
   GET_DELAYED_PAGE,
   LIST_DELAYED,
 } from "../api/events.ts";
+import { compileSearch, listMissingTerms, listSpellings, omitIdTerms } from "../search.ts";
 import { createTypedResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
 
@@ -103,24 +104,41 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
 
 /** Lets the store find a page, if the client wants no events left out. Each open dashboard polls such a page. */
 async function readRange(context: RequestContext, query: DelayedPageQuery) {
-  if (query.topic !== "" || query.offset > MAX_RANGE_OFFSET || context.visitor.isRestricted) return undefined;
+  if (query.topic !== "" || query.search || query.offset > MAX_RANGE_OFFSET || context.visitor.isRestricted) {
+    return undefined;
+  }
   const range = await requireDelayedEvents(context).listRange?.(query);
   return range && { ...range, matching: query.kind === "all" ? range.delayed + range.recurring : range[query.kind] };
 }
 
-async function searchEvents(context: RequestContext, { kind, topic, offset, limit }: DelayedPageQuery) {
+async function searchEvents(context: RequestContext, { kind, topic, search = "", offset, limit }: DelayedPageQuery) {
+  const patterns = compileSearch(search);
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
   const counts = { delayed: 0, recurring: 0, matching: 0 };
   const events: DelayedEvent[] = [];
   for (const event of await listVisibleEvents(context)) {
+    if (context.request.signal.aborted) break;
     if (isTurnOver()) await waitForTurn();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
     counts[eventKind]++;
     if ((kind !== "all" && kind !== eventKind) || !matchesTopic(event.topic)) continue;
+    if (patterns.length > 0 && !await hasSearchTerms(context, event, patterns)) continue;
     counts.matching++;
     if (counts.matching > offset && events.length < limit) events.push(event);
   }
   return { ...counts, events };
+}
+
+async function hasSearchTerms(
+  context: RequestContext,
+  event: DelayedEvent,
+  patterns: readonly RegExp[],
+): Promise<boolean> {
+  const missing = await listMissingTerms(omitIdTerms(patterns, event.id), [event.topic, event.key, event.cron]);
+  if (missing.length === 0) return true;
+  const { payload, headers } = await readVisibleEvent(context, event.id) ?? {};
+  const text = payload && tryDecodeUtf8(toUtf8Payload(payload, headers));
+  return (await listMissingTerms(missing, listSpellings(text))).length === 0;
 }
 
 async function summarizeEvent(context: RequestContext, event: DelayedEvent): Promise<DelayedSummary> {

@@ -186,8 +186,10 @@ export class WorkRoutes {
     for (let at = 0; at < jobs.length && found.length < limit && !request.signal.aborted; at += JOBS_PER_TURN) {
       if (isTurnOver()) await waitForTurn();
       const readable = jobs.slice(at, at + JOBS_PER_TURN).filter(({ topic }) => visitor.mayRead(topic));
-      const payloads = requireGroups(context).payloads(group, readable);
-      found.push(...await this.#searches.runExclusive(() => searchJobs(payloads, search, limit - found.length)));
+      const query = { search, limit: limit - found.length };
+      found.push(
+        ...await this.#searches.runExclusive(() => searchJobs(requireGroups(context), group, readable, query)),
+      );
     }
     return found;
   }

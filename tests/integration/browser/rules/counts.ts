@@ -60,7 +60,7 @@ export const COUNT_RULES: Rules = {
     for (const hash of ["#topic=sensor", "#topic=sensor&since=1h"]) {
       await scene.evaluate(`location.hash = "${hash}"`);
       await scene.tab.waitFor(`${find(hash.includes("since") ? "#past" : "#tail")} !== undefined`);
-      await scene.says("#values-note", summary);
+      await scene.says("#values-note", new RegExp(`^${summary}, the highest at `));
       await scene.says("#values-period", /^[\d: -]+ to [\d: -]+$/);
       await scene.tab.waitFor(`${LINE_REACH} > 0.75`);
     }

@@ -179,16 +179,11 @@ export class Scene {
     await this.tab.driver.actions().clear();
   }
 
-  /**
-   * Double-clicks so slowly that the page reacts between the clicks. A driver would count the second one as a first on
-   * a slow machine, so a script sends it.
-   */
-  async doubleClick(css: string, text: string, waitForReaction: () => Promise<void>): Promise<void> {
+  /** Clicks on an element, and again at the same place after a delay in milliseconds, whatever is there by then. */
+  async pressTwice(css: string, text: string, delayMs: number): Promise<void> {
     const pointed = await this.click(css, text);
-    await waitForReaction();
-    await this.evaluate(
-      `${pointed}.dispatchEvent(new MouseEvent("click", { detail: 2, bubbles: true, cancelable: true }))`,
-    );
+    // Unlike a driver's click, that of a script never counts as a double click. So no guard by time can stop it.
+    await this.tab.driver.executeAsyncScript(`setTimeout(() => arguments[0](${pointed}.click()), ${delayMs})`);
   }
 
   /** Types into a field, after its present text. */

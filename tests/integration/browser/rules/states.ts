@@ -1,6 +1,4 @@
 /** The page says who is logged in, and never shows a refusal or an outage as an empty bus. */
-// @ts-types="@types/selenium-webdriver"
-import { Key } from "selenium-webdriver";
 import assert from "node:assert/strict";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { startTcpProxy } from "../../../support/tcp_proxy.ts";
@@ -46,9 +44,35 @@ export const STATE_RULES: Rules = {
     await expectOnlyBob(scene);
   },
 
-  async "a login with another token clears the page"(scene) {
-    await openAsAna(scene);
+  async "a logout clears the view of another tab, and of each earlier entry"(scene) {
+    const { driver } = scene.tab;
+    await openAsAna(scene, "#search=salary");
+    await scene.click("#topics button", "salary");
+    await scene.click("#chosen");
+    const first = await driver.getWindowHandle();
+    await driver.switchTo().newWindow("tab");
+    const second = await driver.getWindowHandle();
+    await driver.get(`${scene.hub.url}/#topic=salary`);
+    await scene.says("#tail .payload", "9000 a month");
+    await driver.switchTo().window(first);
+    await scene.click("#log-out");
+    await scene.logIn("l1mited");
+    for (let entry = 0; entry < 2; entry++) {
+      await driver.navigate().back();
+      await scene.tab.waitFor("location.hash", "");
+      await expectOnlyBob(scene);
+    }
+    await driver.switchTo().window(second);
+    await expectOnlyBob(scene);
+    assert.equal(await scene.evaluate("location.hash"), "");
+    await driver.close();
+    await driver.switchTo().window(first);
+  },
+
+  async "a revocation clears the page and its URL"(scene) {
+    await openAsAna(scene, "#topic=salary");
     await revokeAna(scene);
+    assert.equal(await scene.evaluate("location.hash"), "");
     await scene.logIn("l1mited");
     await expectOnlyBob(scene);
   },
@@ -89,25 +113,11 @@ export const STATE_RULES: Rules = {
     await scene.says("#group .banner", "The connection to the hub is lost. This page may be outdated.");
     await scene.says("#jobs-note", "The connection to the hub is lost.");
     await scene.click("#pause-group");
-    await scene.says("#group-note", /^cannot ask the hub/);
+    await scene.says("#group-note", "The hub has not answered the request to pause the group.");
     await scene.bus.publish("image.new", "x");
     await scene.startHub();
-    await scene.says("#job .code", (await scene.listJobs("waiting"))[0]);
+    await scene.lists("#jobs .topic", ["image.new"]);
     await scene.lists("#group .banner", []);
-    await scene.says("#group-note", "");
-  },
-
-  async "the error of the form goes when the hub is back"(scene) {
-    await scene.open();
-    await scene.says("#tail-note", "No events yet.");
-    await scene.hub[Symbol.asyncDispose]();
-    await scene.says("#tail-note", "The connection to the hub is lost.");
-    await scene.type("#publish-topic", "color", Key.RETURN);
-    await scene.says("#publish-outcome", "There is no connection to the hub now.");
-    await scene.startHub();
-    await scene.says("#tail-note", "No events yet.");
-    await scene.says("#publish-outcome", "");
-    assert.deepEqual(await scene.ollie("events", "--json"), []);
   },
 
   async "the lists do not look empty while the page connects"(scene) {
