@@ -33,11 +33,12 @@ function Page() {
           </svg>
           Ollie
         </h1>
+        {/* On the right, its button would lie under the Close of a dialog. */}
+        <User />
         <span class="host note cut">{location.host}</span>
         <Status />
         {!isRefused.value && <ClientsButton isOpen={showsClients} />}
         {!isRefused.value && <Shortcuts />}
-        <User />
       </header>
       <div class="banners still">
         <Login />

@@ -83,10 +83,11 @@ function Outcomes({ submissions, onReuse }: { submissions: readonly Submission[]
     <ol id="publish-outcomes" class="row" ref={ref} aria-label="Outcomes, newest first">
       {submissions.map(({ draft, outcome: { value: { text, tone } } }, index) => (
         <li key={submissions.length - index}>
-          <output class={tone}>{text}</output>
+          {/* On the right, it would appear under the finger that has pressed Publish. */}
           <Button title="Puts this event into the form, to publish it again" onClick={() => onReuse(draft)}>
             Reuse
           </Button>
+          <output class={tone}>{text}</output>
         </li>
       ))}
     </ol>

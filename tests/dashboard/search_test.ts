@@ -22,6 +22,12 @@ Deno.test("text is found anywhere in a topic or a payload, in upper and lower ca
   assert(!finds("red", "x", "re d"));
 });
 
+Deno.test("a search finds a character however JSON has escaped it", () => {
+  const json = String.raw`{"name": "M\u00fcller \ud83d\ude00", "path": "a\/b", "quote": "a\u0022b", "raw": "\\u00e4"}`;
+  for (const word of ["MÜLLER", "😀", "a/b", 'a"b', String.raw`a\"b`, "u00e4"]) assert(finds(word, "x", json), word);
+  assert(!finds("ä", "x", json));
+});
+
 Deno.test("a search finds an event if each word is in the topic or the payload", () => {
   assert(finds("error kitchen", "sensor.kitchen", "an error"));
   assert(!finds("error kitchen", "sensor.kitchen", "fine"));

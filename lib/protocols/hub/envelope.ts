@@ -288,7 +288,10 @@ export function extractSearchableText(line: string): string {
 /** Replaces the escapes that JSON allows and does not need, such as Python's `\u00fc`, and the `\/` of PHP. */
 export function decodeJsonEscapes(json: string): string {
   const escapes = /\\\\|(?:\\u[\da-fA-F]{4}|\\\/){1,1000}/g;
-  return json.replace(escapes, (found) => found === "\\\\" ? found : JSON.parse(`"${found}"`));
+  return json.replace(
+    escapes,
+    (found) => found === "\\\\" ? found : JSON.stringify(JSON.parse(`"${found}"`)).slice(1, -1),
+  );
 }
 
 /** Returns the fields of a JSON value; none, if it is not an object. */

@@ -85,8 +85,7 @@ export async function searchJobs(
     const spellings = wanted.length === 0 ? [] : listSpellings(text);
     let missing = await listMissingTerms(wanted, spellings);
     const inPayload = wanted.findLast((pattern) => !missing.includes(pattern));
-    // To look up each job of a backlog would take minutes, and hardly any of them has an attempt.
-    if (missing.length > 0 && !groups.storesNoAttempts && (job.state !== "waiting" || job.failures > 0)) {
+    if (missing.length > 0 && !groups.storesNoAttempts) {
       const { attempts = [] } = await groups.job(group, job.id) ?? {};
       const texts = attempts.flatMap(({ worker, reason, output }) => [worker, reason, removeColors(output)]);
       missing = await listMissingTerms(missing, texts);

@@ -97,8 +97,8 @@ export async function publishWill(
     unwrapResult(result);
     return true;
   } catch (error) {
-    const line = `cannot publish the will of ${JSON.stringify(client)}: ${errorMessage(error)}`;
-    logDroppedMessage(`${client} will`, toPrintable(line));
+    const log = `cannot publish the will of ${JSON.stringify(client)}: ${errorMessage(error)}`;
+    logDroppedMessage(`${client} will`, toPrintable(log));
     return !(error instanceof BusError && (error.retryable || error.code === "failed"));
   }
 }

@@ -80,6 +80,10 @@ Deno.test("the dashboard on small screens", async (t) => {
       await page.locator("#publish-button").tap();
       await says(page, "#publish-outcomes output", /^Published/);
       await expectVisible(page, "#publish-outcomes li", 300, 36);
+      const [publish, reuse] = await Promise.all(
+        ["#publish-button", "#publish-outcomes button"].map((button) => page.locator(button).boundingBox()),
+      );
+      assert(reuse && publish && reuse.x + reuse.width < publish.x, "a second tap on Publish could hit Reuse");
       assert.match(await succeed("events", "-e", TOPIC, store.address), new RegExp(`at ${width}\n$`));
       assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
     });

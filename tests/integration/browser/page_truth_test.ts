@@ -108,6 +108,9 @@ Deno.test("the dashboard tells the truth", async (t) => {
       await page.locator("#job-search").fill(text);
       await rowsAre(page, "#jobs li", ".topic, .note", [`${topic} 1 failure: exit status 1: ValueError: bad`]);
     }
+    await bus.groups?.retry("resize");
+    await page.locator("#job-search").fill("disk-full");
+    await rowsAre(page, "#jobs li", ".state, .topic", ["waiting image.b"]);
   });
 
   await step("a search finds a schedule, whose dialog follows a change", async ({ bus, address, page, open }) => {

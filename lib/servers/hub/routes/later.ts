@@ -134,7 +134,12 @@ async function hasSearchTerms(
   event: DelayedEvent,
   patterns: readonly RegExp[],
 ): Promise<boolean> {
-  const missing = await listMissingTerms(omitIdTerms(patterns, event.id), [event.topic, event.key, event.cron]);
+  const missing = await listMissingTerms(omitIdTerms(patterns, event.id), [
+    event.topic,
+    event.key,
+    event.cron,
+    event.timeZone,
+  ]);
   if (missing.length === 0) return true;
   const { payload, headers } = await readVisibleEvent(context, event.id) ?? {};
   const text = payload && tryDecodeUtf8(toUtf8Payload(payload, headers));

@@ -38,6 +38,17 @@ export const ACTION_RULES: Rules = {
     await scene.says("#job-states", /Dead letters 2/);
   },
 
+  async "a second press on Close does not log out"(scene) {
+    await scene.killJobs(["no disk"]);
+    await scene.resize(1024, 700);
+    await scene.open("#group=resize", "s3cret ana all\n");
+    await scene.hover("#group .close");
+    const [close, logOut] = await scene.evaluate<DOMRect[]>(
+      `[${find("#group .close")}, ${find("#log-out")}].map((button) => button.getBoundingClientRect().toJSON())`,
+    );
+    assert(logOut.right < close.left);
+  },
+
   async "a second press on Pause does not resume"(scene) {
     await scene.killJobs(["no disk"]);
     await scene.open("#group=resize");
@@ -117,7 +128,7 @@ export const ACTION_RULES: Rules = {
     for (const key of ["a", "b"]) await scene.type("#publish-topic", key, Key.RETURN);
     await scene.lists(OUTCOMES, ["Publishing to ab…", "Publishing to a…"]);
     scene.hub.running.signal("SIGCONT");
-    await scene.says("#publish-outcomes", /^Published to ab at .*Published to a at /);
+    await scene.says("#publish-outcomes", /Published to ab at .*Published to a at /);
     assert.deepEqual((await scene.ollie("events", "--json")).map((line) => JSON.parse(line).topic), ["a", "ab"]);
   },
 
@@ -131,7 +142,7 @@ export const ACTION_RULES: Rules = {
     await scene.says("#tail-note", "No events yet.");
     assert.deepEqual(await scene.ollie("events", "--json"), []);
     await scene.type("#publish-topic", Key.RETURN);
-    await scene.says("#publish-outcomes", /^Published to color .*Cannot publish to color: there is no connection/);
+    await scene.says("#publish-outcomes", /Published to color .*Cannot publish to color: there is no connection/);
   },
 
   async "a retry of an expired job is no success"(scene) {
