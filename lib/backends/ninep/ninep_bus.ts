@@ -15,12 +15,8 @@ import type {
 } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
-import {
-  checkCapabilities,
-  encodeKey,
-  encodeProducer,
-  normalizePublishOptions,
-} from "../../core/bus/publish/options.ts";
+import { toEventFields } from "../../core/bus/publish/fields.ts";
+import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { correctCharset } from "../../core/event/charset.ts";
 import { ORIGIN_HEADER } from "../../core/event/headers.ts";
@@ -135,12 +131,11 @@ export class NinepBus extends AbstractBus {
     const payload_base64 = validatePayload(topic, payload).toBase64();
     const { headers: declared, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
     const headers = correctCharset(payload, declared);
-    const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
+    const fields = toEventFields({ ...options, ...resolveRecurrence(topic, options), via, time, due });
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
-    const key = encodeKey(options);
     // Only a line with an id is a copy.
     const id = headers?.[ORIGIN_HEADER];
-    const line = JSON.stringify({ id, topic, payload_base64, via, headers, time, ...key, due, cron, tz, ttl });
+    const line = JSON.stringify({ id, topic, payload_base64, headers, ...fields, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (

@@ -57,7 +57,7 @@ export const LEDGER_SCHEMA: readonly string[] = [
 const SELECT_KEY = `SELECT id FROM keys WHERE topic = ? AND name = ?
   AND ? BETWEEN added - max(expires - added, ${MAX_SKEW_MS}) AND expires`;
 
-/** The name of a key as bytes. Earlier versions have stored names with a NUL, at which Deno would cut the text. */
+/** The name of a key as bytes. Up to format 9, a name may have a NUL, at which Deno would cut the text. */
 const WHOLE_NAME = "CAST(name AS BLOB)";
 
 const DELETE_KEY = "DELETE FROM keys WHERE topic = ? AND name = CAST(? AS TEXT)";

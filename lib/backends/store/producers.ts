@@ -110,7 +110,7 @@ export class Producers {
 
   /** Returns the rows that the table would have after {@linkcode save}, in their order, for a move. */
   list(): SavedProducer[] {
-    // Earlier versions have stored ids with a NUL, which no producer can use any more.
+    // A bus of format 9 or earlier may have ids with a NUL, which no producer can use any more.
     const select = "SELECT * FROM producers WHERE instr(id, char(0)) = 0 ORDER BY rowid";
     return [
       ...this.sql.all<SavedProducer>(select).filter(({ id }) => !this.recent.has(id)),

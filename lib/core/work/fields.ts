@@ -104,7 +104,6 @@ const RATE: Syntax<Rate> = {
   format: ({ jobs, periodMs }) => `${formatInteger(jobs)}/${DURATION.format(periodMs)}`,
 };
 
-/** A time is a value of `from`, and not a field of its own, which an older hub would ignore. */
 const GROUP_START: Syntax<GroupStart> = {
   expected: "start, now, or a time such as 2026-12-01T08:00Z or 10m",
   parse(text) {

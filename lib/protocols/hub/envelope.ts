@@ -14,6 +14,7 @@
  */
 import {
   type EventOptions,
+  NO_OPTIONS,
   parseEventContent,
   parseEventOptions,
   type RefuseField,
@@ -50,6 +51,8 @@ export interface Envelope extends EventOptions {
   readonly payload_base64?: string;
   /** The exact text of the payload, in place of the JSON value. */
   readonly payload_text?: unknown;
+  /** The options among these fields, if it has any. */
+  readonly options?: EventOptions;
   /** Milliseconds for which the client has queued the event. The hub subtracts them from the time to live. */
   readonly age_ms?: number;
   /** `ref` of the event without which this one must not be published; `null` starts such a chain. */
@@ -149,7 +152,9 @@ function addEventFields(envelope: WritableEnvelope, fields: Readonly<Record<stri
   const { payload_text, payload_base64, at, time, age_ms, follows } = fields;
   const refuse: RefuseField = (name, problem) => refuseField(name, problem, envelope.ref);
   const isDelivery = at !== undefined && time !== undefined;
-  Object.assign(envelope, parseEventOptions(fields, refuse, isDelivery ? DELIVERY_FIELDS : OWN_FIELDS));
+  const options = parseEventOptions(fields, refuse, isDelivery ? DELIVERY_FIELDS : OWN_FIELDS);
+  // The hub passes the options on as one value.
+  if (options !== NO_OPTIONS) Object.assign(envelope, options).options = options;
   if (payload_text !== undefined) envelope.payload_text = payload_text;
   if (typeof payload_base64 === "string") envelope.payload_base64 = payload_base64;
   else if (payload_base64 !== undefined) refuse("payload_base64", "is not base64");

@@ -141,14 +141,14 @@ Deno.test("a client sends no event 1024 beyond the oldest unanswered one", async
   await Promise.all(published);
 });
 
-Deno.test("a client sends a lasting key in a form that a hub without key_for refuses", async () => {
+Deno.test("a client sends a lasting key with its duration", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
   const published = recorder.client.events.publish("n", ENVELOPE, { key: "k", keyForMs: 1000 });
   const peer = await hub.next();
   const asked = await peer.next();
   const { key, key_for } = toRecord(asked);
-  assert.deepEqual([key, key_for], [{ needs_key_for: "k" }, "1000ms"]);
+  assert.deepEqual([key, key_for], ["k", "1000ms"]);
   peer.send({ type: "__published", payload: { receipts: [[asked.ref, "1", getTime(0)]] } });
   await published;
 });

@@ -38,7 +38,7 @@ export interface PurgedRange {
   readonly storedAt: string;
   /** The version of the purges that added this range. */
   readonly version: number;
-  /** Whether a last `*` of the filter took ids with dots. A range of an earlier Ollie lacks this. */
+  /** Whether a last `*` of the filter took ids with dots. A range in a stream of format 2 may lack this. */
   readonly takesIds?: true;
 }
 

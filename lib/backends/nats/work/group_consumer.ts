@@ -207,7 +207,7 @@ export class GroupConsumer {
     return updated;
   }
 
-  /** Whether the consumer misses events of its filters. An earlier Ollie's subjects for a last `*` stop at a dot. */
+  /** Whether the consumer misses events of its filters. In format 2, the subjects for a last `*` may stop at a dot. */
   get #lacksSubjects(): boolean {
     const needed = this.filters.flatMap((filter) => filterToSubjects(this.stream.prefix, filter));
     return !needed.every((narrow) => this.#subjects.some((wide) => coversSubject(wide, narrow)));

@@ -33,6 +33,7 @@ export async function parseTiming(
   if (keyForMs !== undefined && !isKeyForMs(keyForMs)) {
     throw new UsageError(`--key-for takes a time ${KEY_FOR_RANGE}, not ${JSON.stringify(keyFor)}`);
   }
+  const common = { ttlMs, keyForMs };
   try {
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz });
     if (recurrence !== undefined) {
@@ -44,12 +45,12 @@ export async function parseTiming(
   }
   if (delay !== undefined) {
     const milliseconds = parseDuration(delay, "--in");
-    return () => ({ due: formatEpochMs(Date.now() + milliseconds), ttlMs, keyForMs });
+    return () => ({ due: formatEpochMs(Date.now() + milliseconds), ...common });
   }
-  if (at === undefined) return () => ({ ttlMs, keyForMs });
+  if (at === undefined) return () => common;
   const startedAt = formatEpochMs(Date.now());
   const due = parseFutureTime(at, "--at");
   // A script may compute a time that is overdue, and its event must not be lost.
   if (due < startedAt) logLine("ollie pub", `--at ${at} has passed: publishing now`);
-  return () => ({ due, ttlMs, keyForMs });
+  return () => ({ due, ...common });
 }

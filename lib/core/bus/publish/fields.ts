@@ -13,7 +13,14 @@ import { checkHeaders, parsePriority, PRIORITY_HEADER, PRIORITY_RANGE, RETAIN_HE
 import type { RawPublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { decodeKeyQuota, type KeyQuota } from "./key_quota.ts";
-import { decodeKey, decodeProducer, isKeyForMs, KEY_CHARACTERS, KEY_FOR_RANGE, PRODUCER_EXPECTED } from "./options.ts";
+import {
+  decodeProducer,
+  isIdempotencyKey,
+  isKeyForMs,
+  KEY_CHARACTERS,
+  KEY_FOR_RANGE,
+  PRODUCER_EXPECTED,
+} from "./options.ts";
 
 /** The options that the fields of an event set. Its priority and its retention are among the headers. */
 export type EventOptions = Pick<
@@ -31,7 +38,8 @@ export type EventOptions = Pick<
   | "via"
 >;
 
-const NO_OPTIONS: EventOptions = {};
+/** The result of {@linkcode parseEventOptions} for an event without options. */
+export const NO_OPTIONS: EventOptions = {};
 
 /** Throws the interface's error for a field. `problem` follows the name, as in `takes true or false`. */
 export type RefuseField = (name: string, problem: string) => never;
@@ -86,7 +94,7 @@ function createFieldTable(): { readonly [Name in FieldName]: Syntax<FieldValues[
   const flag = createScalarSyntax("true or false", (text) => /^(true|false)$/.test(text) ? text === "true" : undefined);
   return {
     headers: { expected: "an object with a text for each name", parse: (value) => isRecord(value) ? value : undefined },
-    key: { expected: `a text of ${KEY_CHARACTERS}`, parse: decodeKey },
+    key: { expected: `a text of ${KEY_CHARACTERS}`, parse: (value) => isIdempotencyKey(value) ? value : undefined },
     key_for: createTextSyntax(`a length of time such as "30d", ${KEY_FOR_RANGE}`, parseKeyFor),
     key_quota: { expected: 'an object with a "user" and a "limit"', parse: decodeKeyQuota },
     producer: { expected: PRODUCER_EXPECTED, parse: decodeProducer },
@@ -219,6 +227,13 @@ function toEventOptions(values: Partial<FieldValues>, refuse: RefuseField): Even
   if ((original_time ?? time) !== undefined) options.time = original_time ?? time;
   if (via !== undefined) options.via = via;
   return options;
+}
+
+/** Returns the fields of a client's checked options. Each interface adds the headers, the producer and the TTL. */
+export function toEventFields(options: EventOptions): { readonly [Name in FieldName]?: unknown } {
+  const { via, time, key, keyForMs, keyQuota, due, cron, timeZone: tz } = options;
+  const lasting = keyForMs === undefined ? undefined : { key_for: `${Math.ceil(keyForMs)}ms`, key_quota: keyQuota };
+  return { via, time, key, ...lasting, due, cron, tz };
 }
 
 /** The fields that can hold a payload. */
