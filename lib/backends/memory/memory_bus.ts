@@ -19,7 +19,7 @@ import { findExpiry, hasPassed, isRetained, ORIGIN_HEADER } from "../../core/eve
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { BusError, markPublic, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
+import { createPublicError, markPublic, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
@@ -157,10 +157,7 @@ export class MemoryBus extends AbstractBus {
       const bytes = sql.readPragma("page_size") * (sql.readPragma("page_count") - sql.readPragma("freelist_count"));
       if (bytes <= this.#backlog.maxQueueBytes + EMPTY_LEDGER_BYTES) return published;
       const reason = `the delayed events would take more than ${this.#backlog.maxQueueBytes} bytes`;
-      throw new BusError(
-        "overloaded",
-        markPublic(`cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`),
-      );
+      throw createPublicError("overloaded", `cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`);
     });
     this.#schedules.start();
     this.#schedules.wake();
@@ -248,12 +245,10 @@ export class MemoryBus extends AbstractBus {
   protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const { from = "now" } = options;
     if (from !== "now" && from !== "retained") {
-      throw new BusError(
+      throw createPublicError(
         "unsupported",
-        markPublic(
-          "a mem: bus keeps no events, so it has none to replay: " +
-            "subscribe from now, or use a directory or a SQLite bus",
-        ),
+        "a mem: bus keeps no events, so it has none to replay: " +
+          "subscribe from now, or use a directory or a SQLite bus",
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
@@ -276,12 +271,10 @@ export class MemoryBus extends AbstractBus {
   protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     if ((options.from ?? "now") !== "now") {
       const from = JSON.stringify(options.from);
-      throw new BusError(
+      throw createPublicError(
         "unsupported",
-        markPublic(
-          `cannot create the group ${group} with from: ${from}: a mem: bus stores no events; ` +
-            "leave that option out, or use a directory or a SQLite bus",
-        ),
+        `cannot create the group ${group} with from: ${from}: a mem: bus stores no events; ` +
+          "leave that option out, or use a directory or a SQLite bus",
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });

@@ -9,7 +9,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
-import { BusError, markPublic, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import { createPublicError, markPublic, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
 import { MemoryDatabase } from "../store/memory_database.ts";
 import {
@@ -74,9 +74,9 @@ export class MemoryHost extends MemoryDatabase implements GroupHost {
     const { name, filters } = group;
     if (this.#groups.has(name)) return;
     if (this.#groups.size >= MAX_GROUPS) {
-      throw new BusError(
+      throw createPublicError(
         "conflict",
-        markPublic(`cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`),
+        `cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`,
       );
     }
     let database: GroupDatabase;

@@ -37,7 +37,7 @@ import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import {
-  BusError,
+  createPublicError,
   locateText,
   markPublic,
   RefusedEventError,
@@ -429,9 +429,9 @@ export class NatsDelayedEvents implements DelayedEvents {
       const remainingMs = parseEpochMs(due) - Date.parse(`${serverTime}`);
       if (remainingMs < CANCEL_MARGIN_MS || !await remove()) return false;
       if (realTime.now() - startedAt < remainingMs) return true;
-      throw new BusError(
+      throw createPublicError(
         "unknown-outcome",
-        markPublic(`cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`),
+        `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,
       );
     });
   }

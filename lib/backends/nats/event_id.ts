@@ -11,7 +11,7 @@
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../platform/errors/bus_error.ts";
 import { formatTime } from "../../platform/time/clock.ts";
 import type { Purges } from "./stream/purges.ts";
 
@@ -56,9 +56,9 @@ export function isEventId(text: string): boolean {
 export function parseEventId(id: string): EventIdParts {
   const [, digits, streamId] = EVENT_ID_PATTERN.exec(id) ?? [];
   if (digits === undefined) {
-    throw new BusError(
+    throw createPublicError(
       "invalid",
-      markPublic(`${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`),
+      `${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`,
     );
   }
   return { sequence: Number(digits), streamId };

@@ -23,7 +23,7 @@ import { ORIGIN_HEADER } from "../../core/event/headers.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
-import { BusError, markPublic, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
 import { parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { toBusError } from "../../protocols/ninep/bus_error.ts";
 import { NinepError, ServerEndingError } from "../../protocols/ninep/error.ts";
@@ -161,12 +161,10 @@ export class NinepBus extends AbstractBus {
   protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const unsupportedFilter = filters.find((filter) => /\s/.test(filter) || isOption(filter));
     if (unsupportedFilter !== undefined) {
-      throw new BusError(
+      throw createPublicError(
         "invalid",
-        markPublic(
-          `the filter ${JSON.stringify(unsupportedFilter)} cannot be sent to a 9P server: ` +
-            "white space separates filters there, and words such as after= and since= begin options",
-        ),
+        `the filter ${JSON.stringify(unsupportedFilter)} cannot be sent to a 9P server: ` +
+          "white space separates filters there, and words such as after= and since= begin options",
       );
     }
     const subscription = new NinepSubscription({
@@ -185,12 +183,10 @@ export class NinepBus extends AbstractBus {
 
   /** Refuses a worker. Over 9P, a program takes jobs from the files in `work/`. */
   protected override workOn(group: string): never {
-    throw new BusError(
+    throw createPublicError(
       "unsupported",
-      markPublic(
-        `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
-          `or read the file work/${group}`,
-      ),
+      `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
+        `or read the file work/${group}`,
     );
   }
 

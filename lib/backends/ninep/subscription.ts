@@ -12,7 +12,7 @@ import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { enforcePayloadLimit } from "../../core/event/payload.ts";
 import { escapeFilter } from "../../core/filter/foreign_wildcard.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../platform/errors/bus_error.ts";
 import { parseGap, toBusError } from "../../protocols/ninep/bus_error.ts";
 import { NinepError } from "../../protocols/ninep/error.ts";
 import type { RemoteFile } from "./client.ts";
@@ -251,10 +251,7 @@ function formatStartWords(from: StartPosition): string[] {
 async function writeRequest(file: RemoteFile, request: string): Promise<void> {
   const bytes = utf8.encode(request);
   if (bytes.length > file.iounit) {
-    throw new BusError(
-      "invalid",
-      markPublic(`the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`),
-    );
+    throw createPublicError("invalid", `the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);
   }
   await file.write(bytes);
 }

@@ -17,7 +17,7 @@ import { checkPublish, checkRetryAge, DEFAULT_KEY_FOR_MS, resolveOverdue } from 
 import { type Origin, readOrigin } from "../../core/bus/publish/origin.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { ORIGIN_HEADER, PUBLISHED_BY } from "../../core/event/headers.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
 import { ORIGIN_SCHEMA } from "./copies.ts";
@@ -167,10 +167,7 @@ export class Ledger {
     const { topic, key, keyQuota, schedule, replaces, advance } = event;
     if (schedule !== undefined) return this.#addSchedule(event, schedule);
     if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
-      throw new BusError(
-        "conflict",
-        markPublic(`cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`),
-      );
+      throw createPublicError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule just changed or ran`);
     }
     if (key === undefined) return append();
 

@@ -6,7 +6,7 @@
  */
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
 import { PRODUCER_MEMORY_MS } from "../../core/bus/publish/options.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../platform/time/clock.ts";
 
@@ -54,12 +54,10 @@ export class Producers {
   find({ id, sequence }: ProducerSequence): Receipt | undefined {
     const { oldest, receipts } = this.#load(id);
     if (sequence >= oldest) return receipts.get(sequence);
-    throw new BusError(
+    throw createPublicError(
       "conflict",
-      markPublic(
-        `cannot publish event ${sequence} of a producer: it has declared its events before ${oldest} finished; ` +
-          "use a new producer id when its sequence numbers restart",
-      ),
+      `cannot publish event ${sequence} of a producer: it has declared its events before ${oldest} finished; ` +
+        "use a new producer id when its sequence numbers restart",
     );
   }
 

@@ -8,7 +8,7 @@ import type { Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import { isScheduled, normalizePublishOptions, resolveOverdue } from "../../core/bus/publish/options.ts";
 import type { Jobs } from "../../core/work/work.ts";
-import { BusError, markPublic, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { createPublicError, markPublic, RefusedEventError } from "../../platform/errors/bus_error.ts";
 
 const REFUSAL = "the server was given no bus, so a restart would lose it; " +
   "start the server with a bus, such as a directory, or with mem: to accept that loss";
@@ -33,6 +33,6 @@ export class DefaultBus extends MemoryBus {
   }
 
   protected override workOn(group: string): Jobs {
-    throw new BusError("unsupported", markPublic(`cannot create the group ${group}: ${REFUSAL}`));
+    throw createPublicError("unsupported", `cannot create the group ${group}: ${REFUSAL}`);
   }
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { computeHashPair } from "../../platform/encoding/hash.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError, markPublic } from "../../platform/errors/bus_error.ts";
 import { hasCode } from "../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
@@ -103,7 +103,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     }
     response = (await replies.next()).value;
     if (response === undefined) {
-      throw new BusError("closed", markPublic(`no answer to the request ${JSON.stringify(topic)}: the bus is closed`));
+      throw createPublicError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
     }
   };
   // The timeout also covers publishing, which blocks while the server is unreachable.

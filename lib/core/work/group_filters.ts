@@ -5,7 +5,7 @@
  * @module
  */
 import { toSingleLine } from "../../platform/encoding/printable.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../platform/errors/bus_error.ts";
 import { filterCovers } from "../filter/filter.ts";
 import { asksForAnnouncements, compileSelector } from "./announcements.ts";
 import type { GroupStatus, WorkerStatus } from "./work.ts";
@@ -31,12 +31,10 @@ export function selectUncovered(wanted: readonly string[], existing: readonly st
 export function widenFilters({ name, filters }: NamedFilters, requested: readonly string[] = []): readonly string[] {
   const added = new Set(selectUncovered(requested, filters));
   if (added.size === 0 || filters.length + added.size <= MAX_GROUP_FILTERS) return [...filters, ...added];
-  throw new BusError(
+  throw createPublicError(
     "conflict",
-    markPublic(
-      `cannot add filters to the group ${name}: it would have ${filters.length + added.size}, and the maximum is ` +
-        `${MAX_GROUP_FILTERS}; remove those that no worker needs with ollie jobs remove-filter`,
-    ),
+    `cannot add filters to the group ${name}: it would have ${filters.length + added.size}, and the maximum is ` +
+      `${MAX_GROUP_FILTERS}; remove those that no worker needs with ollie jobs remove-filter`,
   );
 }
 
@@ -63,7 +61,7 @@ export function narrowFilters(
 ): readonly string[] {
   const action = `cannot remove the filter ${JSON.stringify(filter)} from the group ${name}`;
   if (!filters.includes(filter)) {
-    throw new BusError("not-found", markPublic(`${action}: the group has ${filters.join(" ")}; name one of these`));
+    throw createPublicError("not-found", `${action}: the group has ${filters.join(" ")}; name one of these`);
   }
   const others = filters.filter((other) => other !== filter);
   const findNeeded = (worker: Pick<WorkerStatus, "filters">) => selectUncovered(worker.filters ?? filters, others);
@@ -71,15 +69,15 @@ export function narrowFilters(
   const remaining = widenFilters({ name, filters: others }, workers.flatMap(findNeeded).filter(isNarrower));
   if (remaining.length === 0) {
     const remedy = "first start a worker with the filters to keep, or delete the group if no worker will use it again";
-    throw new BusError("conflict", markPublic(`${action}: it is the only one; ${remedy}`));
+    throw createPublicError("conflict", `${action}: it is the only one; ${remedy}`);
   }
   // Such a worker would add the filter again when it reconnects.
   const worker = workers.find((worker) => !findNeeded(worker).every(isNarrower));
   if (worker === undefined) return remaining;
   const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
-  throw new BusError(
+  throw createPublicError(
     "conflict",
-    markPublic(`${action}: ${subject} still uses the filter; restart each such worker with other filters`),
+    `${action}: ${subject} still uses the filter; restart each such worker with other filters`,
   );
 }
 

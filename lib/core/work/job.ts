@@ -4,7 +4,7 @@
  * @module
  */
 import { copyString } from "../../platform/encoding/bytes.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError, markPublic } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { type EventParts, RawEvent } from "../event/event.ts";
 
@@ -402,7 +402,7 @@ export class RawJob extends RawEvent {
       const reason = `its answer was "${this.#answered.answer.type}"`;
       const id = JSON.stringify(this.id);
       return Promise.reject(
-        new BusError("conflict", markPublic(`cannot answer the job ${id} with "${answer.type}": ${reason}`)),
+        createPublicError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`),
       );
     }
     this.#flushEarly();

@@ -35,6 +35,11 @@ export function markPublic(message: string): PublicText {
   return { format: () => message };
 }
 
+/** Returns an error whose message clients may read, under the conditions of {@linkcode markPublic}. */
+export function createPublicError(code: ErrorCode, message: string, options?: ErrorOptions): BusError {
+  return new BusError(code, markPublic(message), options);
+}
+
 /** Returns a message that clients may read, with "the bus" in place of its location. */
 export function locateText(location: string, format: (bus: string) => string): PublicText {
   return { location, format: (bus = "the bus") => format(bus) };

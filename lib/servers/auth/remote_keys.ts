@@ -5,7 +5,7 @@
  * @module
  */
 import { sleep } from "../../platform/async/timers.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import { explainProxyError, fetchWithProxy } from "../../platform/network/proxy.ts";
 import { errorMessage, formatRootCause, tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -76,10 +76,7 @@ export class RemoteKeys {
     if (key !== undefined) return key;
     if (this.#failure === undefined) throw new errors.JWKSNoMatchingKey();
     // Do not send the reason to the client, since the URL may contain a secret.
-    throw new BusError(
-      "unavailable",
-      markPublic("cannot check the token now: the hub cannot read the keys; retry later"),
-    );
+    throw createPublicError("unavailable", "cannot check the token now: the hub cannot read the keys; retry later");
   };
 
   async #findKnownKey(header: JWSHeaderParameters): Promise<CryptoKey | undefined> {

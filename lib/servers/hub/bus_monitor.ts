@@ -9,7 +9,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { unrefTimer } from "../../platform/async/timers.ts";
-import { BusError, type ErrorCode, markPublic, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
@@ -145,7 +145,7 @@ export class BusMonitor {
     if (!this.#deadlines.has("ping")) this.#ping();
     for (const [probe, deadline] of this.#deadlines) {
       if (deadline !== this.#ticks) continue;
-      this.recordFailure(probe, new BusError("unavailable", markPublic("the bus does not answer")));
+      this.recordFailure(probe, createPublicError("unavailable", "the bus does not answer"));
       this.#firstPing.resolve();
     }
     for (const batch of this.#inFlight) {
@@ -180,7 +180,5 @@ export class BusMonitor {
 }
 
 function createErrors(events: readonly BatchEvent[], code: ErrorCode, reason: string): BusError[] {
-  return events.map(({ topic }) =>
-    new BusError(code, markPublic(`cannot publish ${JSON.stringify(topic)}: ${reason}`))
-  );
+  return events.map(({ topic }) => createPublicError(code, `cannot publish ${JSON.stringify(topic)}: ${reason}`));
 }

@@ -8,7 +8,7 @@ import type { RawBus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
-import { BusError, markPublic } from "../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../platform/errors/bus_error.ts";
 import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { getDeliveryQos } from "../../protocols/mqtt/message.ts";
@@ -64,7 +64,7 @@ export async function loadEvent(
 ): Promise<RawEvent | undefined> {
   if (cached !== undefined) {
     if (cached.event === undefined) {
-      onMissed(new BusError("gap", markPublic(`the event ${id} was dropped to free memory`)));
+      onMissed(createPublicError("gap", `the event ${id} was dropped to free memory`));
     }
     return cached.event;
   }

@@ -1,9 +1,8 @@
 /** An error has the same code through every interface. */
-import { ERROR_CODES, markPublic, parseErrorCode } from "../../../lib/platform/errors/bus_error.ts";
+import { createPublicError, ERROR_CODES, parseErrorCode } from "../../../lib/platform/errors/bus_error.ts";
 import { Reason } from "../../../lib/protocols/mqtt/reason.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
-import { BusError } from "../../../mod.ts";
 import { serve } from "../../servers/ninep/transcript.ts";
 import assert from "node:assert/strict";
 
@@ -11,7 +10,7 @@ for (const code of Object.keys(ERROR_CODES).flatMap((key) => parseErrorCode(key)
   Deno.test(`a failed publish has the code ${code} through a WebSocket, HTTP and 9P2000`, async () => {
     const { retryable, http } = ERROR_CODES[code];
     await using bus = new MemoryBus();
-    bus.publish = () => Promise.reject(new BusError(code, markPublic("it went wrong")));
+    bus.publish = () => Promise.reject(createPublicError(code, "it went wrong"));
     await using ninep = serve(bus);
     await using hub = await serveHub(bus, { port: 0, log: () => {} });
     for (const address of [hub.url.replace("http", "ws"), `unix:${ninep.path}`]) {

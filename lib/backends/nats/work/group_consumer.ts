@@ -11,7 +11,7 @@ import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
@@ -248,12 +248,10 @@ export class GroupConsumer {
       const changesFilters = filters.join(" ") !== current.filters.join(" ");
       // NATS 2.9 accepts another subject, but then wakes no worker for the events that it adds.
       if (changesFilters && !stream.hasMinorVersion(10)) {
-        throw new BusError(
+        throw createPublicError(
           "unsupported",
-          markPublic(
-            `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
-              "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
-          ),
+          `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
+            "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
         );
       }
       const metadata = (changesFilters || (current.#lacksSubjects && stream.hasMinorVersion(10))) &&
@@ -468,13 +466,11 @@ export async function fetchGroupInfos(stream: Stream): Promise<Map<string, Consu
  */
 export async function checkConsumerExists(stream: Stream, group: string): Promise<void> {
   if ((await listGroupNames(stream)).includes(group)) return;
-  throw new BusError(
+  throw createPublicError(
     "conflict",
-    markPublic(
-      `cannot tell which jobs of the group ${group} are finished: NATS has lost its consumer ${CONSUMER_PREFIX}${group}; ` +
-        `if you have lowered a limit of the server, restore that; otherwise run ollie jobs delete -g ${group}, and ` +
-        "start the group again with --since",
-    ),
+    `cannot tell which jobs of the group ${group} are finished: NATS has lost its consumer ${CONSUMER_PREFIX}${group}; ` +
+      `if you have lowered a limit of the server, restore that; otherwise run ollie jobs delete -g ${group}, and ` +
+      "start the group again with --since",
   );
 }
 
@@ -533,12 +529,10 @@ async function locateStart(stream: Stream, group: string, options: JoinOptions):
   const { from = "start", moved, signal } = options;
   if (typeof from === "string") return from;
   if (!stream.hasMinorVersion(10)) {
-    throw new BusError(
+    throw createPublicError(
       "unsupported",
-      markPublic(
-        `cannot start the group ${group} at a time: this server of NATS has no metadata for consumers; ` +
-          "use NATS 2.10 or later",
-      ),
+      `cannot start the group ${group} at a time: this server of NATS has no metadata for consumers; ` +
+        "use NATS 2.10 or later",
     );
   }
   const { since } = from;

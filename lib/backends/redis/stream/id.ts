@@ -6,7 +6,7 @@
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
  */
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../../platform/errors/bus_error.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 
 const ID_PATTERN = /^(\d{1,20})-(\d{1,20})$/;
@@ -36,11 +36,9 @@ const NANOSECONDS_PER_MS = 1_000_000;
  */
 export function checkEventId(id: string): void {
   if (ID_PATTERN.test(id)) return;
-  throw new BusError(
+  throw createPublicError(
     "invalid",
-    markPublic(
-      `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
-    ),
+    `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
   );
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import type {
   BatchEvent,
@@ -72,9 +72,9 @@ export async function publishEach(
 
 /** Returns the error of an event that must not be published after one that has failed. */
 export function createSkippedError(topic: string): BusError {
-  return new BusError(
+  return createPublicError(
     "failed",
-    markPublic(`cannot publish ${JSON.stringify(topic)}: an earlier event that must precede it has failed`),
+    `cannot publish ${JSON.stringify(topic)}: an earlier event that must precede it has failed`,
   );
 }
 

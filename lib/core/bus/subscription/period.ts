@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../../platform/errors/bus_error.ts";
 import { quoteStart } from "../../../platform/runtime/options.ts";
 import { resolveTime, type TimeRole } from "../../../platform/time/parse.ts";
 import type { RawWorkOptions } from "../../work/work.ts";
@@ -107,7 +107,7 @@ export function formatStart(
  */
 export function normalizePeriod(options: RawSubscribeOptions): RawSubscribeOptions {
   const conflict = findPeriodConflict(options);
-  if (conflict !== undefined) throw new BusError("invalid", markPublic(`cannot subscribe: ${conflict}`));
+  if (conflict !== undefined) throw createPublicError("invalid", `cannot subscribe: ${conflict}`);
   const { from, until } = options;
   const since = typeof from === "object" && "since" in from
     ? resolveBound("subscribe", from.since, "start")
@@ -131,5 +131,5 @@ function resolveBound(action: string, text: string, role: TimeRole, start?: stri
   const time = resolveTime(text, role, start);
   if (typeof time === "string") return time;
   const problem = time === undefined ? "; write one such as 2026-12-01T08:00Z or 10m" : `: ${time.reason}`;
-  throw new BusError("invalid", markPublic(`cannot ${action}: ${JSON.stringify(text)} is not a time${problem}`));
+  throw createPublicError("invalid", `cannot ${action}: ${JSON.stringify(text)} is not a time${problem}`);
 }

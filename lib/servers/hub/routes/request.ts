@@ -8,7 +8,7 @@ import { request as sendRequest, RequestError } from "../../../core/bus/request.
 import { adaptTextMark, markText, type RawEvent, TEXT_MARK } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
 import type { Input } from "../api/operation.ts";
@@ -60,12 +60,10 @@ export async function serveRequest(
   if (answer !== undefined) return createEventResponse(answer);
   // A revoked token gets its own refusal.
   await visitor.refresh();
-  throw new BusError(
+  throw createPublicError(
     "unknown-outcome",
-    markPublic(
-      `cannot wait for the answer to ${JSON.stringify(topic)}: the hub is closing, or the token has changed; ` +
-        "a worker may still handle the request",
-    ),
+    `cannot wait for the answer to ${JSON.stringify(topic)}: the hub is closing, or the token has changed; ` +
+      "a worker may still handle the request",
   );
 }
 

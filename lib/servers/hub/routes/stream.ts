@@ -11,7 +11,7 @@ import { toFilterList } from "../../../core/filter/filter.ts";
 import { unescapeProgramFilter } from "../../../core/filter/foreign_wildcard.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
@@ -85,11 +85,9 @@ export async function serveEventStream(
   try {
     // A bus in another process would refuse it too late, when the stream has begun.
     if (lastId === NO_POSITION) {
-      throw new BusError(
+      throw createPublicError(
         "unsupported",
-        markPublic(
-          "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
-        ),
+        "Last-Event-ID has no position to resume from: the event was a retained one, or the bus keeps no events",
       );
     }
     return await open(lastId === undefined ? streamRequest.from : { after: lastId });

@@ -20,7 +20,7 @@ import {
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
 import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
@@ -327,8 +327,8 @@ async function removeFilter(context: GroupRequest, filter: string): Promise<Resp
 
 function requireGroups({ bus }: RequestContext): RawWorkGroups {
   if (bus.groups !== undefined) return bus.groups;
-  throw new BusError(
+  throw createPublicError(
     "unsupported",
-    markPublic("the bus of this hub has no work groups; serve a directory, a SQLite bus, or NATS"),
+    "the bus of this hub has no work groups; serve a directory, a SQLite bus, or NATS",
   );
 }

@@ -10,7 +10,7 @@ import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { endExpiredTurn } from "../../../platform/async/steps_in_turns.ts";
 import type { Steps } from "../../../platform/async/steps.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { createPublicError } from "../../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
@@ -58,7 +58,7 @@ export class SessionJobs {
     const revocations: Revocation[] = [];
     for (const worker of this.#workers.values()) {
       const refusal = this.#session.visitor.findJoinRefusal(worker.jobs.request);
-      const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", markPublic(reason)));
+      const revoke = (reason: string) => this.#failWorker(worker, createPublicError("forbidden", reason));
       if (refusal !== undefined) revocations.push({ refusal, revoke });
       yield;
     }
@@ -141,7 +141,7 @@ export class SessionJobs {
     await this.#session.waitForCapacity();
     const taken = await jobs.take();
     if (taken === undefined) {
-      throw new BusError("closed", markPublic(`the work group ${jobs.request.group} was closed`));
+      throw createPublicError("closed", `the work group ${jobs.request.group} was closed`);
     }
     const { name, job } = taken;
     // If the answer that has made room fails, the client still has that job.

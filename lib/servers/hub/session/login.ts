@@ -5,7 +5,7 @@
  * @module
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { BusError, markPublic } from "../../../platform/errors/bus_error.ts";
+import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
 import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
@@ -65,7 +65,7 @@ export class SessionLogin {
     if (access !== undefined) {
       if (isRefusal(access)) {
         this.#session.sendRefusal();
-        return this.#revoke(new BusError("forbidden", markPublic("the login was refused")));
+        return this.#revoke(createPublicError("forbidden", "the login was refused"));
       }
       this.setAccess(access);
     }
