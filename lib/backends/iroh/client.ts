@@ -176,12 +176,10 @@ function closeBeforeExit(stream: IrohStream): void {
  */
 function acquireEndpoint(library: IrohLibrary, isLocalHub: boolean, relay: string | undefined): SharedEndpoint {
   const key = isLocalHub ? "this machine" : relay ?? "";
-  let shared = endpoints.get(key);
-  if (shared === undefined) {
-    const endpoint = bindEndpoint(library, { hostname: isLocalHub ? "127.0.0.1" : undefined, port: 0, relay });
-    shared = { endpoint, referenceCount: 0 };
-    endpoints.set(key, shared);
-  }
+  const shared = endpoints.getOrInsertComputed(key, () => ({
+    endpoint: bindEndpoint(library, { hostname: isLocalHub ? "127.0.0.1" : undefined, port: 0, relay }),
+    referenceCount: 0,
+  }));
   shared.referenceCount++;
   return shared;
 }

@@ -328,12 +328,13 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   /** Configures a stream to source the due messages of a kind, and returns its configuration. */
   #ensureSource(kind: ScheduleKind, source: Stream, target: Stream): Promise<StreamConfig> {
-    const sourceCheck = this.#pendingSourceChecks.get(kind) ??
-      addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() =>
-        this.#pendingSourceChecks.delete(kind)
-      );
-    this.#pendingSourceChecks.set(kind, sourceCheck);
-    return sourceCheck;
+    return this.#pendingSourceChecks.getOrInsertComputed(
+      kind,
+      () =>
+        addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() =>
+          this.#pendingSourceChecks.delete(kind)
+        ),
+    );
   }
 
   list(query: DelayedQuery = {}): Promise<readonly DelayedEvent[]> {

@@ -109,9 +109,10 @@ export class NatsRetainedEvents {
   }
 
   async #storeCoalesced(side: OpenSideStream, subject: string, original: Original): Promise<void> {
-    const writes = this.#writesBySubject.get(subject) ??
-      { singleFlight: new SingleFlight(), last: original, callers: 0 };
-    this.#writesBySubject.set(subject, writes);
+    const writes = this.#writesBySubject.getOrInsertComputed(
+      subject,
+      () => ({ singleFlight: new SingleFlight(), last: original, callers: 0 }),
+    );
     if (isNewerId(original.id, writes.last.id)) writes.last = original;
     writes.callers++;
     try {

@@ -153,8 +153,7 @@ export class LineageChecker {
   }
 
   #readFileState(): FileState {
-    const file = descriptors.get(this.#descriptorKey) ?? openRegularFile(this.#path);
-    descriptors.set(this.#descriptorKey, file);
+    const file = descriptors.getOrInsertComputed(this.#descriptorKey, () => openRegularFile(this.#path));
     const header = readAt(file, 0, FILE_HEADER.bytes);
     return {
       id: parseRecord(readAt(file, RECORD_PAGE * PAGE_BYTES - MAX_RECORD_BYTES, MAX_RECORD_BYTES))?.id ?? "0",

@@ -385,9 +385,7 @@ function memoizeTimes(times: Times): Times {
   const occurrences = new Map<number, number>();
   return {
     next(after) {
-      const occurrence = occurrences.get(after) ?? times.next(after);
-      occurrences.set(after, occurrence);
-      return occurrence;
+      return occurrences.getOrInsertComputed(after, () => times.next(after));
     },
   };
 }

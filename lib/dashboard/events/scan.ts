@@ -9,6 +9,7 @@
  */
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { sleep } from "../../platform/async/timers.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { addNanosecond } from "../format.ts";
@@ -21,8 +22,8 @@ import type { Period } from "./view_hash.ts";
 const SAMPLE_EVENTS = 50;
 /** Maximum estimated length of the events that a scan reads by itself: the hub sends the payloads, too. */
 const MAX_CHARACTERS = 16_000_000;
-/** Minimum number of the last stored events that a pass recognizes, if the live connection delivers them later. */
-const REMEMBERED_IDS = 10_000;
+/** Approximate number of the last stored events that a pass recognizes, if the live connection delivers them later. */
+const REMEMBERED_IDS = 20_000;
 
 /** A period, in milliseconds since 1970. */
 export type Span = readonly [since: number, until: number];
@@ -56,8 +57,7 @@ class Pass<Result extends Tally> {
   uncounted: Span | undefined = [-Infinity, this.startedAt];
   /** An event from around the start comes both ways, in either order. These ids show which have been counted. */
   #receivedIds: Set<string | undefined> | undefined;
-  #storedIds = new Set<string | undefined>();
-  #olderStoredIds = new Set<string | undefined>();
+  readonly #storedIds = new BoundedMap<string | undefined, true>(REMEMBERED_IDS);
 
   constructor(tally: Result, willRead: boolean) {
     this.tally = tally;
@@ -65,15 +65,14 @@ class Pass<Result extends Tally> {
   }
 
   addReceived(event: PageEvent, isLive: boolean): void {
-    if (this.#storedIds.has(event.id) || this.#olderStoredIds.has(event.id)) return;
+    if (this.#storedIds.has(event.id)) return;
     this.#receivedIds?.add(event.id);
     this.tally.add(event, isLive);
   }
 
   addStored(event: PageEvent): void {
     if (this.#receivedIds?.has(event.id)) return;
-    if (this.#storedIds.size === REMEMBERED_IDS) [this.#olderStoredIds, this.#storedIds] = [this.#storedIds, new Set()];
-    this.#storedIds.add(event.id);
+    this.#storedIds.set(event.id, true);
     this.tally.add(event, false);
   }
 

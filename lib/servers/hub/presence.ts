@@ -71,8 +71,7 @@ export class Presence {
     if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden" });
     const release = session.reserveRequest("presence", ref);
     if (!session.isOpen) return;
-    const room: Room = this.#rooms.get(topic) ?? { topic, sessions: new Map(), members: [] };
-    this.#rooms.set(topic, room);
+    const room: Room = this.#rooms.getOrInsertComputed(topic, () => ({ topic, sessions: new Map(), members: [] }));
     room.sessions.set(session, "members");
     const topics = this.#topicsBySession.get(session) ?? new Map<string, Entry>();
     topics.get(topic)?.release();

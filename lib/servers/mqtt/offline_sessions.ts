@@ -27,8 +27,7 @@ export class OfflineSessions {
   #size = 0;
 
   add(offline: OfflineSession): void {
-    const user = this.#byUser.get(offline.user) ?? { sessions: new Map(), size: 0 };
-    this.#byUser.set(offline.user, user);
+    const user = this.#byUser.getOrInsertComputed(offline.user, () => ({ sessions: new Map(), size: 0 }));
     user.sessions.set(formatSessionName(offline), offline);
     user.size += offline.size;
     this.#size += offline.size;

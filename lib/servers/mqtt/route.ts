@@ -94,12 +94,7 @@ export class RouteIndex {
   matchByFeed(topic: string): ReadonlyMap<RouteTarget, readonly Route[]> {
     const key = this.#index.match(topic);
     if (key.length === 0) return NO_ROUTES;
-    let groups = this.#groups.get(key);
-    if (groups === undefined) {
-      groups = Map.groupBy(narrowToMqtt(key, topic), ({ target }) => target);
-      this.#groups.set(key, groups);
-    }
-    return groups;
+    return this.#groups.getOrInsertComputed(key, () => Map.groupBy(narrowToMqtt(key, topic), ({ target }) => target));
   }
 }
 

@@ -107,8 +107,10 @@ export class Router {
   async #select(source: Source, route: Route): Promise<void> {
     const selection = await source.ready.promise;
     if (selection === undefined || !this.#routes.has(route)) return;
-    const adding = source.selected.get(route) ?? Promise.all(route.filters.filters.map((text) => selection.add(text)));
-    source.selected.set(route, adding);
+    const adding = source.selected.getOrInsertComputed(
+      route,
+      () => Promise.all(route.filters.filters.map((text) => selection.add(text))),
+    );
     await adding.catch((error) => {
       // The next connection of the session asks again.
       deselect(source, route);

@@ -131,9 +131,7 @@ const trafficByBus = new WeakMap<RawBus, readonly Traffic[]>();
 
 /** Returns the traffic of each interface, summed over the servers that serve this instance of a bus. */
 export function listTraffic(bus: RawBus): readonly Traffic[] {
-  let traffic = trafficByBus.get(bus);
-  if (traffic === undefined) trafficByBus.set(bus, traffic = INTERFACE_NAMES.map((name) => new Traffic(name)));
-  return traffic;
+  return trafficByBus.getOrInsertComputed(bus, () => INTERFACE_NAMES.map((name) => new Traffic(name)));
 }
 
 /** Returns one element of {@linkcode listTraffic}. */

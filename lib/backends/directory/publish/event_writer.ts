@@ -482,10 +482,10 @@ class Batch {
 
   /** Refuses a link in the place of a directory. Returns the permissions of a new file there. */
   #checkSubdirectory(subdirectory: "events" | "tmp" | Sidecar): Permissions {
-    const permissions = this.#checkedDirectories.get(subdirectory) ??
-      inheritPermissions(ensureSubdirectory(this.#busPath, subdirectory), "file");
-    this.#checkedDirectories.set(subdirectory, permissions);
-    return permissions;
+    return this.#checkedDirectories.getOrInsertComputed(
+      subdirectory,
+      () => inheritPermissions(ensureSubdirectory(this.#busPath, subdirectory), "file"),
+    );
   }
 }
 

@@ -137,8 +137,7 @@ export class EventCounts {
     chunk.sweepAt = Math.min(chunk.sweepAt, isExpired ? nextSweep : event.expires);
     const rule = this.findRule(event.topic);
     if (rule === undefined || !hasLimit(rule)) return;
-    const counts = chunk.rules.get(rule) ?? { events: 0, size: 0, first: event };
-    chunk.rules.set(rule, counts);
+    const counts = chunk.rules.getOrInsertComputed(rule, () => ({ events: 0, size: 0, first: event }));
     counts.events += isExpired ? 0 : 1;
     counts.size += event.size;
   }

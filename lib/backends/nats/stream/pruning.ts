@@ -108,8 +108,7 @@ export class StreamPruning implements PruneRun, CountingRun {
       if (rule?.olderThanMs === undefined || expires <= this.now) continue;
       const cutoff = this.now - rule.olderThanMs;
       if (Number(storedAt) / 1e6 < cutoff || parseEpochMs(time) >= cutoff) continue;
-      const sequences = this.#arrivedLater.get(rule) ?? [];
-      this.#arrivedLater.set(rule, sequences);
+      const sequences = this.#arrivedLater.getOrInsert(rule, []);
       sequences.push(sequence);
     }
   }

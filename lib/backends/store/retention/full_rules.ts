@@ -66,8 +66,10 @@ export class HeldEvents {
   }
 
   #add(quota: Quota, row: Row, hold: Hold): void {
-    const counts = this.#counts.get(quota) ?? { events: 0, size: 0, eventsByHold: new Map<Hold, number>() };
-    this.#counts.set(quota, counts);
+    const counts = this.#counts.getOrInsertComputed(
+      quota,
+      () => ({ events: 0, size: 0, eventsByHold: new Map<Hold, number>() }),
+    );
     counts.events++;
     counts.size += row.size;
     counts.eventsByHold.set(hold, (counts.eventsByHold.get(hold) ?? 0) + 1);

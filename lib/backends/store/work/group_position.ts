@@ -146,8 +146,7 @@ export function compileHolds(sql: Sqlite, table: EventTable): HoldFinder {
   return (row) => {
     let firstHold: Hold | undefined;
     for (const name of [...tree.match(row.topic ?? "")].sort()) {
-      const findHold = finders.get(name) ?? compileGroupHolds(sql, table, name);
-      finders.set(name, findHold);
+      const findHold = finders.getOrInsertComputed(name, () => compileGroupHolds(sql, table, name));
       const hold = findHold(row);
       if (hold?.state === "dead") return hold;
       firstHold ??= hold;

@@ -43,9 +43,7 @@ export class JobClient {
 
   /** Returns the client that the workers and the operators of this process share. */
   static getOrCreate(host: GroupHost, database: GroupDatabase): JobClient {
-    const client = clients.get(database) ?? new JobClient(host, database);
-    clients.set(database, client);
-    return client;
+    return clients.getOrInsertComputed(database, () => new JobClient(host, database));
   }
 
   private constructor(host: GroupHost, database: GroupDatabase) {

@@ -171,8 +171,7 @@ class HandlerFiles {
       if (!isFaulty && handlers.get(path)?.group !== group) this.#owners.delete(group);
     }
     for (const [path, { group }] of handlers) {
-      const owner = this.#owners.get(group) ?? path;
-      this.#owners.set(group, owner);
+      const owner = this.#owners.getOrInsert(group, path);
       if (owner === path) continue;
       handlers.delete(path);
       const remedy = "remove one file, or name another group, with --new to skip the stored events";
