@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 
 Deno.test("the example cluster loses no event or job under kills, pauses, partitions and a loss of quorum", async () => {
-  const args = ["run", "--allow-all", "tools/bench/chaos.ts", "--minutes", "0"];
+  const args = ["run", "--allow-all", "tools/chaos/main.ts", "--minutes", "0"];
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   const report = new TextDecoder().decode(stdout);
   assert(success, report + new TextDecoder().decode(stderr));

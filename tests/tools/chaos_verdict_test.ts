@@ -1,7 +1,7 @@
 /** The checks of `deno task chaos` find each kind of violation. */
 import assert from "node:assert/strict";
-import { History } from "../../tools/bench/chaos/clients.ts";
-import { findViolations } from "../../tools/bench/chaos/verdict.ts";
+import { History } from "../../tools/chaos/clients.ts";
+import { findViolations } from "../../tools/chaos/verdict.ts";
 
 Deno.test("the verdict on a cluster reports each promise that a history breaks", () => {
   const [first, second, copy, lost] = ["a", "b", "b", "c"].map((payload, n) => ({ id: `${n + 1}-x`, payload }));

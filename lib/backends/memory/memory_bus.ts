@@ -12,7 +12,7 @@ import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
-import { Backlog, QueuedEvent, QueuedSubscription, Tap } from "../../core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription, Tap } from "../../core/bus/subscription/queued.ts";
 import { NOTHING_PRUNED, type Pruned, type PruneOptions } from "../../core/bus/upkeep.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained, ORIGIN_HEADER } from "../../core/event/headers.ts";
@@ -92,7 +92,7 @@ export class MemoryBus extends AbstractBus {
   #retainedBytes = 0;
   /** No retained event expires before this time. */
   #firstRetainedExpiry = Infinity;
-  readonly #backlog: Backlog;
+  readonly #budget: LiveBudget;
   readonly #clock: Clock;
   readonly #identity = generateIdentity();
   readonly #host: MemoryHost;
@@ -111,13 +111,13 @@ export class MemoryBus extends AbstractBus {
   /** Creates a bus that is separate from all others. */
   constructor(options: MemoryBusOptions = {}) {
     super();
-    this.#backlog = new Backlog(options.maxQueueBytes);
-    this.tap = new Tap(this.#backlog);
-    this.#host = new MemoryHost(this.#backlog, (topic, payload) => this.publish(topic, payload));
+    this.#budget = new LiveBudget(options.maxQueueBytes);
+    this.tap = new Tap(this.#budget);
+    this.#host = new MemoryHost(this.#budget, (topic, payload) => this.publish(topic, payload));
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host, () => this.#schedules.listOverdueTopics());
     this.#clock = createIncreasingClock(options.clock ?? systemClock);
-    this.#keys = new RecentKeys(this.#backlog.maxQueueBytes, this.#clock);
+    this.#keys = new RecentKeys(this.#budget.maxQueueBytes, this.#clock);
     this.later = this.#schedules = new Schedules({
       name: "mem:",
       clock: this.#clock,
@@ -142,7 +142,7 @@ export class MemoryBus extends AbstractBus {
       if (isRetained(event.headers)) this.#checkRetainedLimit(event);
       const published = event.schedule === undefined ? this.#record(event) : this.#schedule(event);
       // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
-      if (this.#backlog.isCongested) await yieldToEventLoop();
+      if (this.#budget.isCongested) await yieldToEventLoop();
       return published;
     });
   }
@@ -155,8 +155,8 @@ export class MemoryBus extends AbstractBus {
     const published = sql.transaction(() => {
       const published = this.#record(event);
       const bytes = sql.readPragma("page_size") * (sql.readPragma("page_count") - sql.readPragma("freelist_count"));
-      if (bytes <= this.#backlog.maxQueueBytes + EMPTY_LEDGER_BYTES) return published;
-      const reason = `the delayed events would take more than ${this.#backlog.maxQueueBytes} bytes`;
+      if (bytes <= this.#budget.maxQueueBytes + EMPTY_LEDGER_BYTES) return published;
+      const reason = `the delayed events would take more than ${this.#budget.maxQueueBytes} bytes`;
       throw createPublicError("overloaded", `cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`);
     });
     this.#schedules.start();
@@ -206,7 +206,7 @@ export class MemoryBus extends AbstractBus {
   #checkRetainedLimit(event: NewEvent): void {
     const { topic, payload } = event;
     const otherTopicsBytes = this.#retainedBytes - this.#countRetainedBytes(topic);
-    if (payload.length === 0 || otherTopicsBytes + measureStoredEvent(event) <= this.#backlog.maxQueueBytes) return;
+    if (payload.length === 0 || otherTopicsBytes + measureStoredEvent(event) <= this.#budget.maxQueueBytes) return;
     if (hasPassed(this.#firstRetainedExpiry)) {
       this.#firstRetainedExpiry = Infinity;
       // This drops the expired events, and keeps the order of the others.
@@ -251,7 +251,7 @@ export class MemoryBus extends AbstractBus {
           "subscribe from now, or use a directory or a SQLite bus",
       );
     }
-    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+    const subscription = new QueuedSubscription(this.#budget, options, () => {
       for (const filter of filters) this.#subscriptionsByFilter.delete(filter, subscription);
       this.#subscriptions.delete(subscription);
     });

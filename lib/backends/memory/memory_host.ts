@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
+import type { LiveBudget, QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
@@ -33,14 +33,14 @@ const PAGE_SIZE = 256;
 /** The host of one bus's groups. */
 export class MemoryHost extends MemoryDatabase implements GroupHost {
   readonly publish: GroupHost["publish"];
-  readonly #backlog: Backlog;
+  readonly #budget: LiveBudget;
   readonly #groups = new Map<string, GroupEvents>();
   readonly #groupsByFilter = new FilterTree<GroupEvents>();
 
-  /** @param backlog the events that the bus keeps */
-  constructor(backlog: Backlog, publish: GroupHost["publish"]) {
+  /** @param budget the memory for the events that the bus keeps */
+  constructor(budget: LiveBudget, publish: GroupHost["publish"]) {
     super(JOB_SCHEMA);
-    this.#backlog = backlog;
+    this.#budget = budget;
     this.publish = publish;
   }
 
@@ -86,7 +86,7 @@ export class MemoryHost extends MemoryDatabase implements GroupHost {
       throw toGroupError(this, error);
     }
     const deleteJobs = () => database.sql.run("DELETE FROM jobs WHERE name = ?", name);
-    const events = new GroupEvents(group, this.#backlog, deleteJobs);
+    const events = new GroupEvents(group, this.#budget, deleteJobs);
     this.#groups.set(name, events);
     for (const filter of filters) this.#groupsByFilter.add(filter, events);
   }
@@ -136,7 +136,7 @@ export class MemoryHost extends MemoryDatabase implements GroupHost {
 class GroupEvents implements BudgetedQueue {
   filters: readonly string[];
   bufferedBytes = 0;
-  readonly #backlog: Backlog;
+  readonly #budget: LiveBudget;
   #isSelected: (topic: string) => boolean;
   readonly #deleteJobs: () => void;
   readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<RawEvent> }>();
@@ -148,12 +148,12 @@ class GroupEvents implements BudgetedQueue {
   /** The error of an eviction, kept until a worker can receive it. */
   #unreportedLoss: SlowConsumerError | undefined;
 
-  constructor(group: Omit<GroupCursor, "position">, backlog: Backlog, deleteJobs: () => void) {
+  constructor(group: Omit<GroupCursor, "position">, budget: LiveBudget, deleteJobs: () => void) {
     this.filters = group.filters;
     this.#isSelected = compileSelector(group);
-    this.#backlog = backlog;
+    this.#budget = budget;
     this.#deleteJobs = deleteJobs;
-    backlog.join(this);
+    budget.join(this);
   }
 
   /** Replaces the filters, and drops the events that they do not select. */
@@ -170,7 +170,7 @@ class GroupEvents implements BudgetedQueue {
     this.#bySequence.set(this.#lastSequence, event);
     if (readPriority(event.headers) > 0) this.#lastUrgentSequence = this.#lastSequence;
     this.bufferedBytes += queued.bytes;
-    this.#backlog.add(queued);
+    this.#budget.add(queued);
     this.#listener?.onEvents();
   }
 
@@ -202,7 +202,7 @@ class GroupEvents implements BudgetedQueue {
     this.#byId.delete(id);
     this.#bySequence.delete(entry.sequence);
     this.bufferedBytes -= entry.queued.bytes;
-    this.#backlog.delete(entry.queued);
+    this.#budget.delete(entry.queued);
   }
 
   follow(listener: GroupListener, signal: AbortSignal): void {
@@ -233,7 +233,7 @@ class GroupEvents implements BudgetedQueue {
 
   close(): void {
     for (const id of this.#byId.keys()) this.delete(id);
-    this.#backlog.leave(this);
+    this.#budget.leave(this);
   }
 }
 

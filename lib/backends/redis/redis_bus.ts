@@ -16,7 +16,7 @@ import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../c
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
-import { Backlog } from "../../core/bus/subscription/queued.ts";
+import { LiveBudget } from "../../core/bus/subscription/queued.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, locateText } from "../../platform/errors/bus_error.ts";
@@ -101,8 +101,8 @@ export class RedisBus extends AbstractBus {
     super();
     this.#address = parseRedisAddress(address);
     this.#server = new RedisServer(new Topology(this.#address, options.ca));
-    const backlog = new Backlog(options.maxQueueBytes);
-    this.#channels = new LiveSubscriptions(backlog, {
+    const budget = new LiveBudget(options.maxQueueBytes);
+    this.#channels = new LiveSubscriptions(budget, {
       connect: () => this.#connect(),
       openSource: (onEnd) => new ChannelReader(this.#server.duplicate(), onEnd),
     });
@@ -117,7 +117,7 @@ export class RedisBus extends AbstractBus {
       }
       const reason = `it has only channels; name a stream, as in ${findAddressTemplate(this.#address)}`;
       this.#capabilities = { ...NO_CAPABILITIES, select: true, missingStream: { address: redacted, reason } };
-      this.#publisher = new ChannelPublisher(this.#server, backlog.maxQueueBytes);
+      this.#publisher = new ChannelPublisher(this.#server, budget.maxQueueBytes);
       return;
     }
     this.#capabilities = STREAM_CAPABILITIES;
@@ -125,7 +125,7 @@ export class RedisBus extends AbstractBus {
     const retention = policy && new Retention(keys, policy);
     this.#stopRetention = retention?.startTimer(this.#server);
     const publisher = this.#publisher = new RedisPublisher(this.#server, keys, {
-      maxBytes: backlog.maxQueueBytes,
+      maxBytes: budget.maxQueueBytes,
       channels,
       retention,
     });

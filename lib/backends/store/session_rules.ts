@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { LeasedSession, SessionRequest, SessionStatus, ShareChange } from "../../core/bus/sessions.ts";
+import type { LeasedSession, SessionRequest, SessionStatus, ShareChange } from "../../core/bus/session_store.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 
 /** Number of sessions that one sweep deletes, and of the wills that it returns. */

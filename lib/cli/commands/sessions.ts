@@ -4,7 +4,7 @@
  * @module
  */
 import { redactSecrets } from "../../core/bus/address.ts";
-import type { SessionStatus, SessionStore } from "../../core/bus/sessions.ts";
+import type { SessionStatus, SessionStore } from "../../core/bus/session_store.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { pluralize } from "../../platform/encoding/plural.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";

@@ -37,7 +37,7 @@ export interface JobResult {
 }
 
 /** The batches of a {@linkcode JobWorker}. */
-export interface BatchOptions extends BatchLimits {
+export interface JobBatchOptions extends BatchLimits {
   /** Handles several jobs. `done` and `release` answer them all. After any other answer, each half runs again. */
   handle(jobs: readonly RawJob[], closing: AbortSignal): Promise<JobAnswer>;
 }
@@ -51,7 +51,7 @@ export interface JobWorkerOptions extends Pick<WorkerSettings, "retries"> {
   /** Handles one job. `closing` is aborted when the worker begins to close. If it throws, the worker fails. */
   handle(job: RawJob, closing: AbortSignal): Promise<JobResult>;
   /** Collects the jobs into batches. `handle` then receives only the jobs that run alone. */
-  readonly batch?: BatchOptions | undefined;
+  readonly batch?: JobBatchOptions | undefined;
   /**
    * Publishes the answer to a request: a value, or the reason why there is none. Without it, the worker answers none.
    * Any publisher can ask for an answer, so that alone must not make a worker disclose its results.
@@ -191,7 +191,7 @@ export class JobWorker {
     await this.#recordAnswer(job, answer);
   }
 
-  async #answerBatch(jobs: readonly RawJob[], batch: BatchOptions): Promise<void> {
+  async #answerBatch(jobs: readonly RawJob[], batch: JobBatchOptions): Promise<void> {
     // See `toBatchSettings`.
     if (this.#options.retries === 0) jobs.forEach((job) => job.forbidRetry());
     const { signal } = this.#closing;

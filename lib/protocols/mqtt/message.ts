@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { REPLY_TO } from "../../core/bus/request.ts";
-import type { SessionName } from "../../core/bus/sessions.ts";
+import type { SessionName } from "../../core/bus/session_store.ts";
 import type { EventHeaders, RawEvent } from "../../core/event/event.ts";
 import { findExpiry, isHeaders, PUBLISHED_BY, RETAIN_HEADER, TTL_HEADER } from "../../core/event/headers.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";

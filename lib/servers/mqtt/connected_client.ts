@@ -4,7 +4,7 @@
  * @module
  */
 import type { BatchEvent, RawBus } from "../../core/bus/bus.ts";
-import type { SessionName } from "../../core/bus/sessions.ts";
+import type { SessionName } from "../../core/bus/session_store.ts";
 import type { SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LeasedSession } from "../../core/bus/sessions.ts";
+import type { LeasedSession } from "../../core/bus/session_store.ts";
 import { formatSessionName, type MqttSession } from "./session.ts";
 
 /** The session of an offline client. */

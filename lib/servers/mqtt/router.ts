@@ -6,7 +6,7 @@
  */
 import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { Backlog, detachPayload, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
+import { detachPayload, LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
 import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
@@ -43,7 +43,7 @@ interface Source {
 /** The routes of a server. It reads the bus while there are any. */
 export class Router {
   /** The memory budget for the queues of all feeds. */
-  readonly backlog: Backlog;
+  readonly budget: LiveBudget;
   /** The mark after the events that the feeds have received. After a failure, the router resumes there. */
   mark: Mark = { count: 0, maxTime: "", position: undefined };
   readonly #bus: RawBus;
@@ -59,7 +59,7 @@ export class Router {
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.#skipsEvents = bus.capabilities.select && canResume;
-    this.backlog = Tap.find(bus)?.backlog ?? new Backlog(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+    this.budget = Tap.find(bus)?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
   }
 
   /**

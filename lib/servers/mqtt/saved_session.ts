@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LeasedSession, SessionChange } from "../../core/bus/sessions.ts";
+import type { LeasedSession, SessionChange } from "../../core/bus/session_store.ts";
 
 /** A session that a store has. */
 export interface SavedSession {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { SessionName } from "../../core/bus/sessions.ts";
+import type { SessionName } from "../../core/bus/session_store.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import type { Delivery } from "./delivery.ts";
-import type { Feed, RouteLease } from "./feed.ts";
+import type { Feed, RouteHandle } from "./feed.ts";
 import { ReceivedMessages } from "./received_messages.ts";
 import type { Mark, Route } from "./route.ts";
 import type { SavedSession } from "./saved_session.ts";
@@ -32,7 +32,7 @@ export interface SubscriptionOptions {
 }
 
 /** A topic filter that a client has subscribed to. */
-export interface SessionSubscription extends RouteLease {
+export interface SessionSubscription extends RouteHandle {
   /** Set for a shared subscription. */
   readonly share?: Share;
   /** The options of the last SUBSCRIBE. */

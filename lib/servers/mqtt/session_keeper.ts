@@ -8,7 +8,7 @@
  */
 import { MemoryDatabase } from "../../backends/store/memory_database.ts";
 import { SESSION_SCHEMA } from "../../backends/store/session_tables.ts";
-import { StoredSessions } from "../../backends/store/sessions.ts";
+import { StoredSessions } from "../../backends/store/stored_sessions.ts";
 import type {
   DueWill,
   SessionName,
@@ -16,7 +16,7 @@ import type {
   SessionServer,
   SessionStore,
   StoredSession,
-} from "../../core/bus/sessions.ts";
+} from "../../core/bus/session_store.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LeasedSession, SessionChange } from "../../core/bus/sessions.ts";
+import type { LeasedSession, SessionChange } from "../../core/bus/session_store.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import type { SavedSession } from "./saved_session.ts";
 import type { MqttSession, SessionStorage } from "./session.ts";

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import type { SessionServer, ShareChange } from "../../core/bus/sessions.ts";
+import type { SessionServer, ShareChange } from "../../core/bus/session_store.ts";
 import { runForAll } from "../../platform/async/fair_share.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import type { SavedSession } from "./saved_session.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
-import type { StoredSession, StoredSubscription } from "../../core/bus/sessions.ts";
+import type { StoredSession, StoredSubscription } from "../../core/bus/session_store.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
 import type { ClientHost } from "./connected_client.ts";
@@ -126,12 +126,12 @@ export async function restoreSession(
     const { filterCount, ...options }: SubscriptionState = JSON.parse(text);
     const filters = narrowFilters(filter, filterCount);
     const isShared = filters.shareName !== undefined;
-    const lease = isShared
+    const handle = isShared
       ? shares.acquire(filter, filters, createFeedOptions(host, filter))
       : feed.createRoute(filter, filters);
-    const subscription: SessionSubscription = { ...lease, options };
+    const subscription: SessionSubscription = { ...handle, options };
     session.subscriptions.set(filter, subscription);
-    const { route } = lease;
+    const { route } = handle;
     const { start = 0, isKept = false } = routeStates.get(filter) ?? {};
     if (options.qos > 0 || isKept) route.keptUntil = options.qos > 0 ? Infinity : router.mark.count;
     if (subscription.share !== undefined) subscription.share.isStored ||= options.qos > 0;

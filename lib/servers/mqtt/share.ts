@@ -10,7 +10,7 @@ import { QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { MemoryOwner } from "../../platform/runtime/memory_budget.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
 import { type EventSource, loadEvent } from "./delivery.ts";
-import { Feed, type FeedOptions, type RouteLease, type StoredEvents } from "./feed.ts";
+import { Feed, type FeedOptions, type RouteHandle, type StoredEvents } from "./feed.ts";
 import type { FeedEntry, Route } from "./route.ts";
 import type { SavedSession } from "./saved_session.ts";
 import { reserveEvent } from "./stored_range.ts";
@@ -37,7 +37,7 @@ export class Share {
   /** Pending while the stored state is being looked up. No client may join the feed before. */
   restoring: Promise<void> | undefined;
   readonly #returned: ReturnedMessages;
-  readonly #releaseRoute: RouteLease["release"];
+  readonly #releaseRoute: RouteHandle["release"];
   #finalState: string | undefined;
 
   /** @param text the whole topic filter, such as `$share/workers/jobs/#` */

@@ -8,7 +8,7 @@
  */
 import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
-import type { FeedOptions, RouteLease } from "./feed.ts";
+import type { FeedOptions, RouteHandle } from "./feed.ts";
 import { formatShareName, Share } from "./share.ts";
 
 /** The states of shared subscriptions that a bus stores. */
@@ -42,7 +42,7 @@ export class Shares {
    *
    * @param options used only if the share does not exist yet
    */
-  acquire(text: string, filters: BusFilters, options: FeedOptions): RouteLease & { readonly share: Share } {
+  acquire(text: string, filters: BusFilters, options: FeedOptions): RouteHandle & { readonly share: Share } {
     const share = this.#shares.get(formatShareName(text, filters)) ?? this.#add(new Share(text, filters, options));
     share.sessionCount++;
     this.#count++;

@@ -6,7 +6,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import { type BatchEvent, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
-import type { DueWill, SessionName, StoredWill } from "../../core/bus/sessions.ts";
+import type { DueWill, SessionName, StoredWill } from "../../core/bus/session_store.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { Client, runFor } from "../../platform/async/fair_share.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";

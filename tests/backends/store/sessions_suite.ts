@@ -1,6 +1,11 @@
 /** The rules of each store of MQTT sessions, as servers and operators use it: leases, lifetimes, wills and shares. */
 import assert from "node:assert/strict";
-import type { SessionChange, SessionRequest, SessionServer, SessionStore } from "../../../lib/core/bus/sessions.ts";
+import type {
+  SessionChange,
+  SessionRequest,
+  SessionServer,
+  SessionStore,
+} from "../../../lib/core/bus/session_store.ts";
 import { secondsLater } from "../../support/clock.ts";
 
 const HOUR_SECONDS = 3600;

@@ -5,7 +5,7 @@
  */
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import type { MoveSource } from "../../store/move/source.ts";
-import { readAllSessions } from "../../store/sessions.ts";
+import { readAllSessions } from "../../store/stored_sessions.ts";
 import { SessionRecords, toShareKey } from "../sessions/session_records.ts";
 import type { SideStream } from "../stream/side_stream.ts";
 

@@ -16,7 +16,7 @@ import type {
   SessionSweep,
   ShareChange,
   StoredSession,
-} from "../../../core/bus/sessions.ts";
+} from "../../../core/bus/session_store.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import {

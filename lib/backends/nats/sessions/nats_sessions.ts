@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SessionName, SessionServer, SessionStatus, SessionStore } from "../../../core/bus/sessions.ts";
+import type { SessionName, SessionServer, SessionStatus, SessionStore } from "../../../core/bus/session_store.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { toStatuses } from "../../store/session_rules.ts";
 import { StreamReplay } from "../stream/replay.ts";

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { SessionName, ShareChange, StoredSession } from "../../../core/bus/sessions.ts";
+import type { SessionName, ShareChange, StoredSession } from "../../../core/bus/session_store.ts";
 import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { hasExpired, type SessionHead } from "../../store/session_rules.ts";
 import { findHeaderValue, type HeaderLine } from "../headers.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { RawSubscribeOptions, RawSubscription, Selection } from "../../../core/bus/bus.ts";
-import { type Backlog, QueuedEvent, QueuedSubscription } from "../../../core/bus/subscription/queued.ts";
+import { type LiveBudget, QueuedEvent, QueuedSubscription } from "../../../core/bus/subscription/queued.ts";
 import { GapError, type UnreadableEventError } from "../../../core/event/errors.ts";
 import { createFallbackId, type RawEvent } from "../../../core/event/event.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
@@ -157,18 +157,18 @@ export interface LiveBackend {
 /** The subscriptions of a bus without a stream. They share one source, and each selection has its own. */
 export class LiveSubscriptions {
   readonly #backend: LiveBackend;
-  readonly #backlog: Backlog;
+  readonly #budget: LiveBudget;
   readonly #subscriptions = new Set<QueuedSubscription>();
   #sharedSource: LiveSource | undefined;
 
-  constructor(backlog: Backlog, backend: LiveBackend) {
-    this.#backlog = backlog;
+  constructor(budget: LiveBudget, backend: LiveBackend) {
+    this.#budget = budget;
     this.#backend = backend;
   }
 
   subscribe(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     let source: LiveSource | undefined;
-    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+    const subscription = new QueuedSubscription(this.#budget, options, () => {
       this.#subscriptions.delete(subscription);
       source?.leave(subscription, filters);
     });
@@ -181,7 +181,7 @@ export class LiveSubscriptions {
   }
 
   readonly select = (options: RawSubscribeOptions = {}): Selection => {
-    const selection = new LiveSelection(this.#backlog, options, () => {
+    const selection = new LiveSelection(this.#budget, options, () => {
       this.#subscriptions.delete(selection);
       selection.leave();
     });

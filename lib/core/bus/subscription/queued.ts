@@ -39,7 +39,7 @@ export class QueuedEvent<Content extends EventOrError = EventOrError> {
   readonly content: Content;
   /** Estimated memory: the payload and a fixed overhead. */
   readonly bytes: number;
-  /** Number of queues that hold the event, as counted by the backlog. */
+  /** Number of queues that hold the event, as counted by the budget. */
   queues = 0;
 
   constructor(content: Content) {
@@ -52,7 +52,7 @@ export class QueuedEvent<Content extends EventOrError = EventOrError> {
  * The live events that a bus keeps in memory until its subscribers and work groups have handled them. They share one
  * limit, since a server can have thousands of clients that read too slowly.
  */
-export class Backlog extends QueueBudget {
+export class LiveBudget extends QueueBudget {
   /** Maximum bytes queued for one subscriber. */
   readonly maxQueueBytes: number;
   readonly #queues = new Set<BudgetedQueue>();
@@ -99,11 +99,11 @@ export class Backlog extends QueueBudget {
  */
 export class Tap {
   /** The budget of the bus, which the queues must count against. It slows down the publishers. */
-  readonly backlog: Backlog;
+  readonly budget: LiveBudget;
   readonly #listeners = new Set<(event: QueuedEvent<RawEvent>) => void>();
 
-  constructor(backlog: Backlog) {
-    this.backlog = backlog;
+  constructor(budget: LiveBudget) {
+    this.budget = budget;
   }
 
   /** Returns the tap of a bus. Only a bus that is in this process and stores no events has one. */
@@ -132,18 +132,18 @@ const COPY_PAYLOAD_THRESHOLD = 1024;
 /** A subscription with a queue in memory. */
 export class QueuedSubscription extends PullSubscription implements BudgetedQueue {
   readonly #queue = new Queue<QueuedEvent>();
-  readonly #backlog: Backlog;
+  readonly #budget: LiveBudget;
   readonly #detach: () => void;
   #bytes = 0;
   #lastId = "";
   #snapshot: Iterator<RawEvent, undefined> | undefined;
 
   /** @param detach stops the delivery of events; it may be called more than once */
-  constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {
+  constructor(budget: LiveBudget, options: ReaderOptions, detach: () => void) {
     super(options);
-    this.#backlog = backlog;
+    this.#budget = budget;
     this.#detach = detach;
-    backlog.join(this);
+    budget.join(this);
   }
 
   get bufferedBytes(): number {
@@ -172,7 +172,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
   deliver(event: QueuedEvent, timeSlice?: Promise<void>): void {
     const { content, bytes } = event;
     // An event that exceeds the limit by itself is delivered when no other is queued.
-    if (this.#queue.size > 0 && this.#bytes + bytes > this.#backlog.maxQueueBytes) {
+    if (this.#queue.size > 0 && this.#bytes + bytes > this.#budget.maxQueueBytes) {
       return this.#overflow(
         `its queue is full (${this.#queue.size} events, ${this.#bytes} bytes), and it has missed the events after ${this.#lastId}`,
       );
@@ -181,7 +181,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     const queued = this.#queue.size < COPY_PAYLOAD_THRESHOLD ? event : detachPayload(event);
     this.#bytes += bytes;
     this.#queue.push(queued);
-    this.#backlog.add(queued);
+    this.#budget.add(queued);
     this.scheduleWake(timeSlice);
   }
 
@@ -204,9 +204,9 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
 
   /** Drops all events, once no others will come. */
   #clear(): void {
-    for (let next; (next = this.#queue.shift()) !== undefined;) this.#backlog.delete(next);
+    for (let next; (next = this.#queue.shift()) !== undefined;) this.#budget.delete(next);
     this.#bytes = 0;
-    this.#backlog.leave(this);
+    this.#budget.leave(this);
   }
 
   protected take(): RawEvent | undefined {
@@ -215,7 +215,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     const next = this.#queue.shift();
     if (next === undefined) return undefined;
     this.#bytes -= next.bytes;
-    this.#backlog.delete(next);
+    this.#budget.delete(next);
     if (next.content instanceof Error) throw next.content;
     return next.content;
   }

@@ -40,7 +40,7 @@ import { parseQueryOptions } from "./publish_query.ts";
 const MAX_SHARED_BYTES = 4096;
 
 /** Options of {@linkcode publishBatch}. The limits are those of one event. */
-export interface BatchOptions extends ReadPublishOptions {
+export interface BatchRequestOptions extends ReadPublishOptions {
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
   /** Publishes the events that the visitor has admitted. */
@@ -66,7 +66,7 @@ export function isBatch({ headers }: Request): boolean {
 export async function publishBatch(
   request: Request,
   { query, headers: { "Idempotency-Key": key } }: PublishInput,
-  options: BatchOptions,
+  options: BatchRequestOptions,
 ): Promise<Response> {
   const requested = parseQueryOptions(query);
   const sentHeaders = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
@@ -83,7 +83,7 @@ export async function publishBatch(
 async function publishLines(
   lines: readonly string[],
   defaults: EventOptions,
-  options: BatchOptions,
+  options: BatchRequestOptions,
 ): Promise<Response> {
   const { key } = defaults;
   let worstFailure: HttpError | undefined;
@@ -116,7 +116,10 @@ async function publishLines(
   return response;
 }
 
-async function publishGroup(events: readonly BatchEvent[], { visitor, send }: BatchOptions): Promise<PublishResult[]> {
+async function publishGroup(
+  events: readonly BatchEvent[],
+  { visitor, send }: BatchRequestOptions,
+): Promise<PublishResult[]> {
   await visitor.refresh();
   // With a large event among them, each event is its own batch, since the hub's backpressure applies to whole batches.
   const isShared = events.every(({ payload }) => payload.length <= MAX_SHARED_BYTES);
@@ -151,7 +154,7 @@ function splitLines(body: Uint8Array, contentType: string): string[] {
   return lines;
 }
 
-async function readLine(line: string, defaults: EventOptions, options: BatchOptions): Promise<BatchEvent> {
+async function readLine(line: string, defaults: EventOptions, options: BatchRequestOptions): Promise<BatchEvent> {
   const { capabilities, maxBytes } = options;
   const event = parseEventLine(line, defaults);
   const { topic, payload: sent, ...requested } = capabilities.headers ? event : removeHistory(event);

@@ -1,7 +1,7 @@
 /** The subscription of a bus that stores no events, fed as a backend feeds it. */
 import assert from "node:assert/strict";
 import { RawEvent } from "../../../../lib/backends/mod.ts";
-import { Backlog, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
 import type { EventOrError, ReaderOptions } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
@@ -11,7 +11,7 @@ function createEvent(year: number, payload = new Uint8Array(0)): RawEvent {
 }
 
 function subscribe(contents: readonly EventOrError[], options: ReaderOptions = {}): QueuedSubscription {
-  const events = new QueuedSubscription(new Backlog(), { ...REJECT_ON_LOSS, ...options }, () => {});
+  const events = new QueuedSubscription(new LiveBudget(), { ...REJECT_ON_LOSS, ...options }, () => {});
   events.begin();
   for (const content of contents) events.deliver(new QueuedEvent(content));
   return events;

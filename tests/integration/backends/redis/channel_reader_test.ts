@@ -7,7 +7,7 @@ import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../../lib/backends/redis/topology.ts";
 import { LiveSelection } from "../../../../lib/backends/redis/channels/live_source.ts";
-import { Backlog } from "../../../../lib/core/bus/subscription/queued.ts";
+import { LiveBudget } from "../../../../lib/core/bus/subscription/queued.ts";
 import { compileFilter } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
@@ -22,7 +22,7 @@ function testSelection(name: string, run: (selection: LiveSelection, server: Tes
     name,
     fn: async () => {
       await using server = await TestRedis.start();
-      await using selection: LiveSelection = new LiveSelection(new Backlog(Infinity), {}, () => selection.leave());
+      await using selection: LiveSelection = new LiveSelection(new LiveBudget(Infinity), {}, () => selection.leave());
       selection.join(new ChannelReader(new RedisServer(new Topology(parseRedisAddress(server.url("")))), () => {}, 1));
       selection.begin();
       await run(selection, server);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import { Backlog, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
 import { FidEventStream } from "../../../../lib/servers/ninep/tree/event.ts";
 import type { OpenMode, ReadRequest } from "../../../../lib/servers/ninep/tree/file.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -23,7 +23,7 @@ class ManualBus extends ScriptedBus {
 
   protected override subscribeTo([filter]: readonly string[], options: RawSubscribeOptions): ManualSubscription {
     this.asked.push(options.from);
-    this.returned.push(Object.assign(new ManualSubscription(new Backlog(), options, () => {}), { filter }));
+    this.returned.push(Object.assign(new ManualSubscription(new LiveBudget(), options, () => {}), { filter }));
     return this.returned[this.returned.length - 1];
   }
 }

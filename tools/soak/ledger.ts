@@ -3,9 +3,9 @@
  * and deliveries. It reads the directory and its index itself, without Ollie.
  */
 import { DatabaseSync } from "node:sqlite";
-import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
-import { parseName, sortKeyToName } from "../../../lib/backends/store/event_name.ts";
-import { isLocked } from "../../../lib/platform/sqlite/sqlite.ts";
+import { SHARED_INDEX_FILE } from "../../lib/backends/directory/index/database.ts";
+import { parseName, sortKeyToName } from "../../lib/backends/store/event_name.ts";
+import { isLocked } from "../../lib/platform/sqlite/sqlite.ts";
 
 /** One event. */
 export interface LedgerEvent {

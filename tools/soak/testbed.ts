@@ -1,7 +1,7 @@
 /** The processes of a soak on one directory: servers, publishers and subscribers. */
 import { fileURLToPath } from "node:url";
-import { OLLIE } from "../../../tests/support/ollie.ts";
-import { interruptSignal } from "../interrupt.ts";
+import { OLLIE } from "../../tests/support/ollie.ts";
+import { interruptSignal } from "../bench/interrupt.ts";
 import { Ledger } from "./ledger.ts";
 import { Publisher } from "./publisher.ts";
 import { Subscriber, type SubscriberOptions } from "./subscriber.ts";

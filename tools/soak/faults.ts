@@ -1,7 +1,7 @@
 /** The faults of a soak: kills, stops with bursts, files with old names, and removals without a pause. */
-import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
-import { OLLIE } from "../../../tests/support/ollie.ts";
-import { sleep } from "../interrupt.ts";
+import { tryOrUndefined } from "../../lib/platform/runtime/errors.ts";
+import { OLLIE } from "../../tests/support/ollie.ts";
+import { sleep } from "../bench/interrupt.ts";
 import type { Random } from "./random.ts";
 import type { Subscriber } from "./subscriber.ts";
 import type { SupervisedProcess } from "./supervised.ts";

@@ -1,5 +1,5 @@
 /** A publisher that may be killed, and whose acknowledgements are recorded. */
-import { sleep } from "../interrupt.ts";
+import { sleep } from "../bench/interrupt.ts";
 import type { Ledger } from "./ledger.ts";
 import { SupervisedProcess } from "./supervised.ts";
 

@@ -1,5 +1,5 @@
 /** A process that is restarted whenever it exits, so that the schedule can kill it as often as it wants. */
-import { readLines } from "../lines.ts";
+import { readLines } from "../bench/lines.ts";
 
 /** Time before a process that has exited by itself is restarted, in milliseconds. */
 const RESTART_DELAY_MS = 300;

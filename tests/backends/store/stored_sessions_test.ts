@@ -1,7 +1,7 @@
 /** The stored sessions of MQTT clients in SQLite: the rules of all stores, and when they are synced. */
 import assert from "node:assert/strict";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import type { SessionServer, SessionStore } from "../../../lib/core/bus/sessions.ts";
+import type { SessionServer, SessionStore } from "../../../lib/core/bus/session_store.ts";
 import { assertOrder, recordSteps } from "../../support/disk_steps.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connect, createChange, createRequest, save, testSessionRules, WILL } from "./sessions_suite.ts";

@@ -14,12 +14,12 @@ import "../../lib/backends/nats/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { openRawBus } from "../../lib/backends/mod.ts";
 import { until, within } from "../../tests/support/deadline.ts";
-import { followEventStream, followSpoke, History, pipelineEvents, postEvents } from "./chaos/clients.ts";
-import { BUS, Cluster, PROXY } from "./chaos/cluster.ts";
-import { BASIC_FAULTS, FAULTS } from "./chaos/faults.ts";
-import { UNSHARE_PREFIX } from "./chaos/network.ts";
-import { findViolations } from "./chaos/verdict.ts";
-import { Random } from "./soak/random.ts";
+import { followEventStream, followSpoke, History, pipelineEvents, postEvents } from "./clients.ts";
+import { BUS, Cluster, PROXY } from "./cluster.ts";
+import { BASIC_FAULTS, FAULTS } from "./faults.ts";
+import { UNSHARE_PREFIX } from "./network.ts";
+import { findViolations } from "./verdict.ts";
+import { Random } from "../soak/random.ts";
 
 /** Maximum number of violations of one guarantee that the report names. */
 const MAX_REPORTED_VIOLATIONS = 5;

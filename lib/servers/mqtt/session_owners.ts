@@ -3,14 +3,14 @@
  *
  * @module
  */
-import type { SessionName } from "../../core/bus/sessions.ts";
+import type { SessionName } from "../../core/bus/session_store.ts";
 import { formatSessionName } from "./session.ts";
 import type { OpenedSession, OpenRequest, SessionKeeper } from "./session_keeper.ts";
 import type { SessionOwner } from "./session_lease.ts";
 import type { Will } from "./will.ts";
 
-/** The sessions of a server, by name. */
-export class Sessions {
+/** The connections of a server, by the names of their sessions. */
+export class SessionOwners {
   readonly #owners = new Map<string, SessionOwner>();
   readonly #keeper: SessionKeeper;
 

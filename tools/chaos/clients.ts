@@ -1,7 +1,7 @@
 /** The publishers and subscribers of a cluster. Each records its history, which is checked at the end. */
-import type { Published } from "../../../lib/core/bus/bus.ts";
-import { sleep } from "../../../lib/platform/async/timers.ts";
-import type { Spoke } from "../../../lib/spoke/mod.ts";
+import type { Published } from "../../lib/core/bus/bus.ts";
+import { sleep } from "../../lib/platform/async/timers.ts";
+import type { Spoke } from "../../lib/spoke/mod.ts";
 import { readEventStream } from "../soak/event_stream.ts";
 
 /** Time between two publishes or attempts of a client, in milliseconds. */

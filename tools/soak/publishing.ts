@@ -10,10 +10,10 @@
  *                      begins with the age of its event in milliseconds
  * ```
  */
-import { formatName } from "../../../lib/backends/store/event_name.ts";
-import { createIncreasingClock, systemClock } from "../../../lib/platform/time/clock.ts";
-import { openRawBus } from "../../../lib/backends/mod.ts";
-import { readLines } from "../lines.ts";
+import { formatName } from "../../lib/backends/store/event_name.ts";
+import { createIncreasingClock, systemClock } from "../../lib/platform/time/clock.ts";
+import { openRawBus } from "../../lib/backends/mod.ts";
+import { readLines } from "../bench/lines.ts";
 
 type Publish = (line: string) => Promise<string> | string;
 

@@ -17,7 +17,7 @@ import type {
   ShareChange,
   StoredSession,
   StoredSubscription,
-} from "../../core/bus/sessions.ts";
+} from "../../core/bus/session_store.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";

@@ -1,12 +1,12 @@
 /** The cluster of examples/cluster. Its configurations and scripts come from that folder. */
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/platform/async/timers.ts";
-import { until } from "../../../tests/support/deadline.ts";
-import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
+import { sleep } from "../../lib/platform/async/timers.ts";
+import { until } from "../../tests/support/deadline.ts";
+import { OLLIE_IN_SHELL, shell } from "../../tests/support/ollie.ts";
 import { SupervisedProcess } from "../soak/supervised.ts";
 import { addMachine, createSwitch, PRIVATE_DIRECTORY } from "./network.ts";
 
-const EXAMPLE = new URL("../../../examples/cluster/", import.meta.url);
+const EXAMPLE = new URL("../../examples/cluster/", import.meta.url);
 
 /** IP address of the proxy. */
 export const PROXY = "10.0.0.20";

@@ -1,5 +1,5 @@
 /** Compares the histories of a cluster's clients with the events that its stream holds at the end. */
-import { parseEventId, parsePosition } from "../../../lib/backends/nats/event_id.ts";
+import { parseEventId, parsePosition } from "../../lib/backends/nats/event_id.ts";
 import type { History, RecordedEvent } from "./clients.ts";
 
 /** All observations of one run. */

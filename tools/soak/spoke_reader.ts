@@ -2,7 +2,7 @@
  * A process that subscribes by a `Spoke`, and prints lines of JSON: `{"ready":true}`, `{"id":ID}` for each event,
  * `{"gap":TEXT}`. Its arguments are the hub's URL and a filter.
  */
-import { Spoke } from "../../../lib/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 
 const [url, filter] = Deno.args;
 const spoke = new Spoke(url);

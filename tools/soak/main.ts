@@ -17,15 +17,15 @@
  */
 import { parseArgs } from "node:util";
 import { freePort } from "../../tests/support/ports.ts";
-import { runInterruptibly, sleep } from "./interrupt.ts";
-import { createTemporaryDirectory, formatThousands } from "./measure.ts";
-import { OldEvents } from "./old_events.ts";
-import { FaultInjector } from "./soak/faults.ts";
-import type { LedgerEvent } from "./soak/ledger.ts";
-import { Random } from "./soak/random.ts";
-import type { Subscriber } from "./soak/subscriber.ts";
-import { Testbed } from "./soak/testbed.ts";
-import { type Verdict, verifySubscriber } from "./soak/verdict.ts";
+import { runInterruptibly, sleep } from "../bench/interrupt.ts";
+import { createTemporaryDirectory, formatThousands } from "../bench/measure.ts";
+import { OldEvents } from "../bench/old_events.ts";
+import { FaultInjector } from "./faults.ts";
+import type { LedgerEvent } from "./ledger.ts";
+import { Random } from "./random.ts";
+import type { Subscriber } from "./subscriber.ts";
+import { Testbed } from "./testbed.ts";
+import { type Verdict, verifySubscriber } from "./verdict.ts";
 
 /** Time between two writes to the publishers in milliseconds. */
 const PUBLISH_INTERVAL_MS = 100;
