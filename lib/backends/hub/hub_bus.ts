@@ -251,7 +251,7 @@ export class HubBus extends AbstractBus {
     if (hasFailed) await checkHubReady(this.#transport);
   }
 
-  /** Whether the bus waits for a connection because the name of its token has too many. */
+  /** See {@linkcode RawBus.isAtConnectionLimit}. */
   get isAtConnectionLimit(): boolean {
     return [...this.#clients.keys()].some((client) => !client.connection && this.#limitedClients.has(client));
   }

@@ -153,8 +153,7 @@ export class OneShotBus extends AbstractBus {
         if (!isTimeout(error)) throw error;
         if (isAlive?.()) continue;
         this.#hasTimedOut = true;
-        // `instanceof` would load the hub's client for each backend.
-        if ("isAtConnectionLimit" in this.#bus && this.#bus.isAtConnectionLimit) {
+        if (this.#bus.isAtConnectionLimit) {
           throw new BusError("overloaded", `cannot ${action} ${this.#address}: ${LIMIT_REASON}`, { cause: error });
         }
         throw new BusError("unavailable", `cannot ${action} ${this.#address}: ${NO_RESPONSE_REASON}`, { cause: error });

@@ -11,7 +11,6 @@ import { MAX_TIMER_MS, programTime, realTime } from "../../platform/time/clock.t
 import { MAX_PAYLOAD_BYTES } from "../event/limits.ts";
 import type { RawJob } from "./job.ts";
 import { type Jobs, MAX_WORKER_JOBS, type WorkerSettings } from "./work.ts";
-import { WorkerJobs } from "./worker_jobs.ts";
 
 /** Default time for which the first job of a batch waits for others, in milliseconds. */
 const DEFAULT_BATCH_WAIT_MS = 1000;
@@ -68,7 +67,6 @@ export class BatchCollector {
    * The worker's jobs as a `WorkerJobs`, which reports when no job is ready and can withdraw its demand. It is
    * `undefined` for a custom backend with another class, where each partial batch waits for its whole time.
    */
-  readonly #source: WorkerJobs | undefined;
   readonly #limits: BatchLimits;
   readonly #receiver: BatchReceiver;
   readonly #collected: RawJob[] = [];
@@ -87,10 +85,9 @@ export class BatchCollector {
 
   constructor(jobs: Jobs, limits: BatchLimits, receiver: BatchReceiver) {
     this.#jobs = jobs;
-    this.#source = jobs instanceof WorkerJobs ? jobs : undefined;
     this.#limits = limits;
     this.#receiver = receiver;
-    if (this.#source !== undefined) this.#source.onIdle = this.#scheduleUpdate;
+    jobs.onIdle = this.#scheduleUpdate;
     receiver.closing.addEventListener("abort", () => this.#update());
   }
 
@@ -144,12 +141,12 @@ export class BatchCollector {
 
   get #isIdle(): boolean {
     // Until the counts are equal, some jobs are on their way from the source to this collector.
-    return this.#source !== undefined && this.#source.isIdle && this.#source.demand === this.#requestedCount;
+    return this.#jobs.isIdle && this.#jobs.demand === this.#requestedCount;
   }
 
   /** Whether to wait for further jobs, while the group has none ready. */
   get #mayGrow(): boolean {
-    return !this.#hasWaited && this.#drainCount === 0 && !this.#source?.isBlocked;
+    return !this.#hasWaited && this.#drainCount === 0 && !this.#jobs.isBlocked;
   }
 
   #takeBatch(): RawJob[] {
@@ -194,10 +191,10 @@ export class BatchCollector {
 
   /** Leaves further jobs to other workers, while this one cannot begin them. */
   #withdrawRequests(): void {
-    if (this.#source === undefined || this.#source.demand === 0) return;
+    if (this.#jobs.demand === 0) return;
     this.#withdrawalCount++;
-    this.#requestedCount -= this.#source.demand;
-    this.#source.withdrawDemand();
+    this.#requestedCount -= this.#jobs.demand;
+    this.#jobs.withdrawDemand();
   }
 
   #add(job: RawJob): void {

@@ -31,14 +31,8 @@ export interface JobSource {
 /** Hands jobs to the calls of `next()`, in the order of the calls. */
 export class WorkerJobs implements Jobs {
   readonly ready: Promise<void>;
-  /**
-   * Returns the number of jobs that the caller would take right after its one pending `next()`. A server sets this, so
-   * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
-   */
   countSpareCapacity: (() => number) | undefined;
-  /** The message about the start of the worker's new filters. A hub passes it on to its client. */
   notice: string | undefined;
-  /** Called when the caller waits for a job, and {@linkcode isIdle} is true. */
   onIdle: (() => void) | undefined;
   readonly #source: JobSource;
   /** The jobs that the caller has received, unless it is a proxy. Some of them may have ended. */
@@ -70,17 +64,14 @@ export class WorkerJobs implements Jobs {
     else signal?.addEventListener("abort", this.#cancel, { once: true });
   }
 
-  /** Number of jobs that the worker waits for. */
   get demand(): number {
     return this.#pendingReads.length;
   }
 
-  /** Whether the group has had no further job ready since the last one. */
   get isIdle(): boolean {
     return this.#isIdle;
   }
 
-  /** Whether the group is idle since its further jobs wait for running or held ones, or for the end of a pause. */
   get isBlocked(): boolean {
     return this.#isIdle && this.#isBlocked;
   }
@@ -93,13 +84,11 @@ export class WorkerJobs implements Jobs {
     if (this.demand > 0) this.onIdle?.();
   }
 
-  /** Ends the pending calls of `next()` without a job. The worker stays in its group. */
   withdrawDemand(): void {
     for (const pendingRead of this.#pendingReads.splice(0)) pendingRead.resolve(DONE);
     this.#source.onDemand();
   }
 
-  /** Whether jobs wait for `next()`. The caller must take them, since no other worker can. */
   get hasPrefetched(): boolean {
     return this.#prefetched.length > 0;
   }

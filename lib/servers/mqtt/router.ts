@@ -6,7 +6,8 @@
  */
 import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { detachPayload, LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent } from "../../core/bus/subscription/live_events.ts";
+import { detachPayload } from "../../core/bus/subscription/queued.ts";
 import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
@@ -59,7 +60,7 @@ export class Router {
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.#skipsEvents = bus.capabilities.select && canResume;
-    this.budget = Tap.find(bus)?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+    this.budget = bus.tap?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
   }
 
   /**
@@ -160,7 +161,7 @@ export class Router {
   async #follow(source: Source): Promise<void> {
     const bus = this.#bus;
     const { signal } = source.stop;
-    const tap = Tap.find(bus);
+    const tap = bus.tap;
     if (tap !== undefined) {
       tap.listen((event) => this.#route(event, undefined), signal);
       return source.ready.resolve(undefined);

@@ -16,7 +16,6 @@ import type { RawBus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type JobAction, type RawJob, type SettleResult } from "../../core/work/job.ts";
 import { toLostWorkerOutcome } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
-import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { computeBackoffMs } from "../../platform/async/timers.ts";
 import type { Visitor } from "../auth/visitor.ts";
 
@@ -74,7 +73,7 @@ export class JobSession {
     const { group, filters, options } = toProxyRequest(request, client);
     this.#jobs = bus.work(group, filters, options);
     const { capacity } = client;
-    if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
+    if (capacity) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }
 
   /** Resolves once the group exists. Rejects if the worker could not join. */
@@ -84,7 +83,7 @@ export class JobSession {
 
   /** The message about the start of the client's new filters, once it has joined. */
   get notice(): string | undefined {
-    return this.#jobs instanceof WorkerJobs ? this.#jobs.notice : undefined;
+    return this.#jobs.notice;
   }
 
   /** Number of unanswered jobs. */
@@ -94,13 +93,12 @@ export class JobSession {
 
   /** Whether the bus has claimed jobs that wait for {@linkcode take}. */
   get hasPrefetched(): boolean {
-    return this.#jobs instanceof WorkerJobs && this.#jobs.hasPrefetched;
+    return this.#jobs.hasPrefetched;
   }
 
   /** Sets the function that is called when {@linkcode take} waits, and the group has no further job ready. */
   watchIdle(onIdle: (isBlocked: boolean) => void): void {
-    const jobs = this.#jobs;
-    if (jobs instanceof WorkerJobs) jobs.onIdle = () => onIdle(jobs.isBlocked);
+    this.#jobs.onIdle = () => onIdle(this.#jobs.isBlocked);
   }
 
   /** Whether the session holds a job. */
