@@ -9,7 +9,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { unrefTimer } from "../../platform/async/timers.ts";
-import { BusError, createPublicError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { type BusError, createPublicError, type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";

@@ -10,7 +10,7 @@ import type { RawEvent } from "../../../core/event/event.ts";
 import { findExpiry } from "../../../core/event/headers.ts";
 import type { JobAnswer, JobOwner } from "../../../core/work/job.ts";
 import type { JobStatus, RawWorkOptions } from "../../../core/work/work.ts";
-import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
+import { type BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
 import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords } from "./job_records.ts";

@@ -11,8 +11,11 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite, suggestDiskRemedy } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS, realTime } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
+import { removeProcess } from "./group_members.ts";
 import { JobStore } from "./job_store.ts";
 import { EXPIRED_JOBS, EXPIRED_LEASES, findGroup, type Group, HAS_WORKER } from "./job_tables.ts";
+import { expireJobs, removeAnnouncements, takeAnnouncements } from "./job_transitions.ts";
+import { expireLeases, prolongLeases } from "./leases.ts";
 import { PollPace } from "./poll_pace.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
@@ -132,12 +135,12 @@ export class JobClient {
     const select = "SELECT DISTINCT process FROM workers WHERE process != ? ORDER BY process <= ?, process";
     for (const [process] of this.sql.allArrays<[string]>(select, poller ?? "", this.#lastProbed ?? poller ?? "")) {
       if (poller !== undefined) this.#lastProbed = process;
-      if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
+      if (!this.#host.isAlive(process)) await this.change((store) => removeProcess(store, process));
       else if (poller !== undefined) break;
     }
     const findExpiring = `SELECT name FROM groups WHERE EXISTS (SELECT 1 FROM ${EXPIRED_JOBS} AND name = groups.name)`;
     for (const { name } of this.sql.all<{ name: string }>(findExpiring, Date.now())) {
-      while (await this.change((store) => store.expireJobs(name)) > 0);
+      while (await this.change((store) => expireJobs(store, name)) > 0);
     }
   }
 
@@ -157,7 +160,7 @@ export class JobClient {
     if (this.#hubCheckedAt === undefined) return;
     const wasDown = realTime.now() - this.#hubCheckedAt > MIN_DOWNTIME_MS;
     this.#hubCheckedAt = realTime.now();
-    if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => store.prolongLeases(), false);
+    if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => prolongLeases(store), false);
   }
 
   /** Removes some workers whose leases have expired. */
@@ -165,7 +168,7 @@ export class JobClient {
     await this.prolongLeasesAfterDowntime();
     const areServed = this.#hasLeased || this.#hubCheckedAt !== undefined;
     if (this.sql.get(`SELECT 1 FROM ${EXPIRED_LEASES}`, Date.now(), Number(areServed)) === undefined) return;
-    await this.change((store) => store.expireLeases(areServed));
+    await this.change((store) => expireLeases(store, areServed));
   }
 
   /** Whether the end of a job has yet to be published. */
@@ -181,9 +184,9 @@ export class JobClient {
   async #flushOutbox(): Promise<void> {
     while (this.hasAnnouncements) {
       // The end of a job must be synced before an event announces it.
-      const events = await this.change((store) => store.takeAnnouncements());
+      const events = await this.change((store) => takeAnnouncements(store));
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { key: id });
-      await this.change((store) => store.removeAnnouncements(events.map(({ id }) => id)));
+      await this.change((store) => removeAnnouncements(store, events.map(({ id }) => id)));
     }
   }
 }

@@ -12,6 +12,7 @@ import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { GroupHost } from "./group_host.ts";
 import type { JobClient } from "./job_client.ts";
 import { findGroup, type Group } from "./job_tables.ts";
+import { claimUnderLease, settleLease } from "./leases.ts";
 import { splitOptions, warnOfMissedEvents } from "./workers.ts";
 
 /** Leases the next job. Returns `undefined` if none is ready, or if only a worker of `workers.ts` can deal with it. */
@@ -29,7 +30,7 @@ export async function claimLeased(
   client.serveLeases("worker");
   const request = { filters, position: group.position, process: null, ...splitOptions(options) };
   const { jobs: [row] = [], missedId } = await client.change(
-    (store) => isPlainJoin(store.findGroup(name), filters) ? store.claimLeased(name, request, terms) : undefined,
+    (store) => isPlainJoin(store.findGroup(name), filters) ? claimUnderLease(store, name, request, terms) : undefined,
     options.sync,
   ) ?? {};
   warnOfMissedEvents(host, name, missedId);
@@ -38,7 +39,7 @@ export async function claimLeased(
   const event = tryOrUndefined(() => host.read(name, row.id));
   if (event !== undefined && !isExpired(event) && terms.mayTake(event)) return { event, attempt: row.failures + 1 };
   const lease = { id: row.id, topic: decodeTopic(row.topic), secret: terms.secret };
-  await client.change((store) => store.settle(name, lease, { type: "release" }), options.sync);
+  await client.change((store) => settleLease(store, name, lease, { type: "release" }), options.sync);
 }
 
 /** Whether a worker neither creates nor widens a group, and need not take turns with others under a limit. */

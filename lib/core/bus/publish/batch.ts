@@ -4,7 +4,7 @@
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
+import { type BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import type {
   BatchEvent,

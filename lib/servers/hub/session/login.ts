@@ -5,7 +5,7 @@
  * @module
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
+import { type BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
 import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
