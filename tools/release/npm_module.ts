@@ -165,7 +165,7 @@ async function bundleModules(source: ModulePackage) {
       });
     },
   };
-  // An older Node would fail later, with an error that names only a missing global.
+  // An older Node would fail later, with an error that names only a missing function.
   const runtimeCheck = `if (globalThis.process?.versions?.node && !Map.prototype.getOrInsert) {
   throw new Error("cannot load ${source.name}: this runtime is too old; use Node 26 or later");
 }`;
