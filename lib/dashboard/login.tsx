@@ -26,8 +26,8 @@ const logout = new Action();
 /** The tabs that share the cookie. */
 const otherTabs = new BroadcastChannel(resolveHubPath(HUB_ADDRESS, "login").href);
 otherTabs.onmessage = () => location.reload();
-// The browser has kept the page for its Back button, and the user may have changed meanwhile.
-addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
+// The browser has kept the page for its Back button, and on a hub with tokens, the user may have changed meanwhile.
+addEventListener("pageshow", ({ persisted }) => persisted && connection.access.value?.name && location.reload());
 
 /** Reloads all tabs. The promise stays pending, so that the user cannot act twice meanwhile. */
 function reloadTabs(): Promise<never> {

@@ -117,7 +117,7 @@ for (
     [
       "account's streams",
       "accounts { A { jetstream { max_streams: 2 }, users: [{ user: me, password: x }] } }\nno_auth_user: me",
-      /its account has a max_streams of 2, and needs 5/,
+      /its account has a max_streams of 2, and needs 6/,
     ],
   ] as const
 ) {
