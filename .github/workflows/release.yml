@@ -146,7 +146,7 @@ jobs:
           if-no-files-found: error
           overwrite: true
 
-  # This job signs the files. tools/release/README.md says how to make the key for that.
+  # This job signs the files. RELEASING.md says how to make the key for that.
   draft:
     needs: [check, packages, image]
     permissions:

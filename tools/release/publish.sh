@@ -26,7 +26,7 @@ for file in ./dist/npm/{client,platform-*,ollie}.tgz; do
   # A dry run logs in as the package's trusted publisher, but only warns if npm refuses that.
   log=$(npm publish --dry-run --access public "$file" 2>&1) || fail "$package: $log"
   [[ $log != *"requires you to be logged in"* ]] ||
-    fail "$package: npm does not trust this workflow; set up the package as tools/release/README.md says"
+    fail "$package: npm does not trust this workflow; set up the package as RELEASING.md says"
   unpublished+=("$file")
 done
 

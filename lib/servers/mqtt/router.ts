@@ -6,7 +6,7 @@
  */
 import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { LiveBudget, QueuedEvent } from "../../core/bus/subscription/live_events.ts";
+import { LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/live_events.ts";
 import { detachPayload } from "../../core/bus/subscription/queued.ts";
 import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
@@ -60,7 +60,7 @@ export class Router {
   constructor(bus: RawBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.#skipsEvents = bus.capabilities.select && canResume;
-    this.budget = bus.tap?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+    this.budget = Tap.find(bus)?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
   }
 
   /**
@@ -161,7 +161,7 @@ export class Router {
   async #follow(source: Source): Promise<void> {
     const bus = this.#bus;
     const { signal } = source.stop;
-    const tap = bus.tap;
+    const tap = Tap.find(bus);
     if (tap !== undefined) {
       tap.listen((event) => this.#route(event, undefined), signal);
       return source.ready.resolve(undefined);
