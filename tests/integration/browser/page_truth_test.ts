@@ -39,7 +39,7 @@ Deno.test("the dashboard tells the truth", async (t) => {
     });
   const createScene = async (resources: AsyncDisposableStack) => {
     const store = resources.use(await openStore("sqlite"));
-    const page = resources.use(await browser.newPage());
+    const page = await resources.use(await browser.newContext()).newPage();
     const listen = `127.0.0.1:${await freePort()}`;
     const startHub = async (...args: string[]) => resources.use(await HubProcess.start("--listen", listen, ...args));
     const open = async (hash = "", ...options: string[]) => {
@@ -148,6 +148,21 @@ Deno.test("the dashboard tells the truth", async (t) => {
     await startHub(other.address);
     await says(page, "#notice-text", /the hub serves another bus/);
     await rowsAre(page, "#tail li", ".payload", await listLines("events", other.address));
+  });
+
+  await step("a logout clears the view of another tab", async ({ bus, page, open, tokens }) => {
+    await Deno.writeTextFile(tokens, "s3cret ana all\n0ther bob all\n");
+    for (const topic of ["salary", "color"]) await bus.publish(topic, topic);
+    const hub = await open("", "--tokens", tokens);
+    await logIn(page, "s3cret");
+    const other = await page.context().newPage();
+    await other.goto(`${hub.url}/#topic=salary`);
+    await rowsAre(other, "#tail li", ".payload", ["salary"]);
+    await page.locator("#log-out").click();
+    await other.locator("#token").waitFor();
+    assert.equal(new URL(other.url()).hash, "");
+    await logIn(other, "0ther");
+    await rowsAre(other, "#tail li", ".payload", ["color", "salary"]);
   });
 
   await step("a revocation stays on a hub with anonymous users", async ({ page, open, tokens }) => {

@@ -44,17 +44,11 @@ export const STATE_RULES: Rules = {
     await expectOnlyBob(scene);
   },
 
-  async "a logout clears the view of another tab, and of each earlier entry"(scene) {
+  async "a logout clears the view of each earlier entry"(scene) {
     const { driver } = scene.tab;
     await openAsAna(scene, "#search=salary");
     await scene.click("#topics button", "salary");
     await scene.click("#chosen");
-    const first = await driver.getWindowHandle();
-    await driver.switchTo().newWindow("tab");
-    const second = await driver.getWindowHandle();
-    await driver.get(`${scene.hub.url}/#topic=salary`);
-    await scene.says("#tail .payload", "9000 a month");
-    await driver.switchTo().window(first);
     await scene.click("#log-out");
     await scene.logIn("l1mited");
     for (let entry = 0; entry < 2; entry++) {
@@ -62,11 +56,6 @@ export const STATE_RULES: Rules = {
       await scene.tab.waitFor("location.hash", "");
       await expectOnlyBob(scene);
     }
-    await driver.switchTo().window(second);
-    await expectOnlyBob(scene);
-    assert.equal(await scene.evaluate("location.hash"), "");
-    await driver.close();
-    await driver.switchTo().window(first);
   },
 
   async "a revocation clears the page and its URL"(scene) {

@@ -10,7 +10,7 @@
  * | a shared message with QoS 1, after a broken connection | waits for that client | goes to any | 4.8.2 allows both |
  * | a will without a delay, at a takeover that resumes | is dropped | is published | 3.1.4 demands that |
  * | a delayed will whose session ends at once | is dropped or late | is published, so no script has one | 3.1.3.2.2 demands that |
- * | a will that its own session gets | is sent as if the connection still lasted | waits as any message of an absent client | 3.1.2.5 closes first |
+ * | a will that its own session gets | is sent as if the connection still lasted | waits as any message of an absent client, so one with QoS 0 is not compared | 3.1.2.5 closes first; 4.1 makes QoS 0 optional |
  * | No Local and Retain As Published in a repeated SUBSCRIBE | stay | change, so no script does that | 3.8.4 demands that |
  * | the retained messages of a SUBSCRIBE | by topic | by time | 4.6 orders only one topic |
  * | a client's own retained message, with No Local | is sent | is withheld once the session has used No Local, so no script asks for one | 3.8.3.1 forbids sending it |
@@ -27,12 +27,13 @@ export const MOSQUITTO_SETTINGS = "max_inflight_messages 0\nallow_duplicate_mess
 const WITNESS = "witness";
 
 /** Returns the messages and the releases of one step, in a form that is the same for both brokers. */
-function summarize(arrivals: readonly Arrival[], step: Step, client: string, isMosquitto: boolean) {
+function summarize(arrivals: readonly Arrival[], played: readonly Step[], client: string, isMosquitto: boolean) {
+  const step = played[played.length - 1];
   const isReturn = step.type === "connect" && step.client === client;
   const isOwnWill = ({ payload, qos }: { payload: unknown; qos: number }) =>
     isReturn && qos === 0 && `${payload}`[0] === client;
   const publishes = arrivals.flatMap(({ packet, ...arrival }) =>
-    packet.cmd === "publish" && !(isMosquitto && isOwnWill(packet)) ? { ...arrival, packet } : []
+    packet.cmd === "publish" && !isOwnWill(packet) ? { ...arrival, packet } : []
   );
   const groups = Map.groupBy(publishes, (arrival) => isMosquitto ? arrival.label : arrival);
   const messages = Array.from(groups.values(), (copies) => {
@@ -53,9 +54,12 @@ function summarize(arrivals: readonly Arrival[], step: Step, client: string, isM
       ...flags,
     };
   });
-  if (step.type === "subscribe") messages.sort((a, b) => a.label < b.label ? -1 : 1);
+  // The retained messages of a SUBSCRIBE keep their broker's order when they are sent again.
+  const ordered = [...Map.groupBy(messages, ({ label }) => Number(label.split(" ").at(-1)))].flatMap(([index, group]) =>
+    played[index].type === "subscribe" ? group.sort((a, b) => a.label < b.label ? -1 : 1) : group
+  );
   const releases = arrivals.filter(({ packet }) => packet.cmd === "pubrel");
-  return { messages, releases: [...new Set(releases.map(({ label }) => label))].sort() };
+  return { messages: ordered, releases: [...new Set(releases.map(({ label }) => label))].sort() };
 }
 
 /** Returns the payloads that the sharing clients have passed to their applications. Only QoS 1 may repeat. */
@@ -82,7 +86,8 @@ export async function compareBrokers(seed: number, mosquittoPort: number, ollieP
     ...createScript(seed, prefix),
   ];
 
-  async function compareStep(step: Step): Promise<void> {
+  async function compareStep(played: readonly Step[]): Promise<void> {
+    const step = played[played.length - 1];
     if (step.type === "connect" && find(expected, step.client).hasUndelayedWill) {
       await find(expected, step.client).play({ ...step, type: "leave", packet: undefined });
     }
@@ -92,8 +97,8 @@ export async function compareBrokers(seed: number, mosquittoPort: number, ollieP
     assert.deepEqual(await find(actual, step.client).play(step), answer);
     for (const client of [WITNESS, ...PLAIN_CLIENTS]) {
       const [reference, player] = [find(expected, client), find(actual, client)];
-      const wanted = summarize(reference.arrivals.splice(0), step, client, true);
-      const read = () => summarize(player.arrivals, step, client, false);
+      const wanted = summarize(reference.arrivals.splice(0), played, client, true);
+      const read = () => summarize(player.arrivals, played, client, false);
       // After a timeout, the comparison shows what is missing. A surplus may show only in the next step.
       await player.waitFor("messages", () => read().messages.length >= wanted.messages.length).catch(() => {});
       await player.flush();
@@ -108,7 +113,7 @@ export async function compareBrokers(seed: number, mosquittoPort: number, ollieP
   try {
     for (; index < steps.length; index++) {
       for (const player of [...expected.values(), ...actual.values()]) player.step = index;
-      await compareStep(steps[index]);
+      await compareStep(steps.slice(0, index + 1));
     }
     const isComplete = () => listShared(actual).length >= listShared(expected).length;
     await until("the shared messages", isComplete).catch(() => {});
