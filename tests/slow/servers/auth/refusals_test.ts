@@ -100,7 +100,13 @@ const PUBLISHERS: Record<string, Publisher> = {
   MQTT: {
     options: ["headers"],
     isThrottled: true,
-    publish(servers, topic, payload, { headers: { "reply-to": replyTo, ...others } = {} }) {
+    publish(
+      servers,
+      topic,
+      payload,
+      { headers: { "Reply-To": capitalized, "reply-to": replyTo = capitalized, ...others } = {} },
+    ) {
+      // As a user property, it would name no reply topic.
       const properties = {
         ...replyTo === undefined ? {} : { responseTopic: replyTo.replace(".", "/") },
         ...Object.keys(others).length === 0 ? {} : { userProperties: others },
