@@ -16,6 +16,9 @@ const PIPE_SYMBOLS = {
   poll: { parameters: ["buffer", "u64", "i32"], result: "i32" },
 } as const;
 
+/** The numbers of FIONBIO and FIONREAD on Linux, by those on macOS. */
+const LINUX_REQUESTS = new Map([[0x8004667en, 0x5421n], [0x4004667fn, 0x541bn]]);
+
 /** Opened at the first use, since some processes may not load a library. */
 let libc: Deno.DynamicLibrary<typeof PIPE_SYMBOLS>["symbols"] | undefined;
 
@@ -81,6 +84,8 @@ function dlopenLikeMacos(_path: string, symbols: Deno.ForeignLibraryInterface) {
       throw new Error("on macOS, posix_spawnp hands an empty file to a shell");
     },
     ioctl: (descriptor: number) => linux.ioctl(descriptor, FIOCLEX),
+    ioctlWithInt: (descriptor: number, request: bigint, ...value: unknown[]) =>
+      linux.ioctlWithInt(descriptor, LINUX_REQUESTS.get(request), ...value),
     getrlimit: (_resource: number, limits: BigUint64Array) => linux.getrlimit(RLIMIT_NOFILE, limits),
     setrlimit: (_resource: number, limits: BigUint64Array) => linux.setrlimit(RLIMIT_NOFILE, limits),
     signal: (_signal: number, action: bigint) => linux.signal(SIGUSR1, action),
