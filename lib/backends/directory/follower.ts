@@ -29,7 +29,7 @@
  *
  * @module
  */
-import { estimateQueuedBytes } from "../../core/bus/subscription/live_events.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { TailListener } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";

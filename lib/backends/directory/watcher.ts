@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { estimateQueuedBytes } from "../../core/bus/subscription/live_events.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { startPoll, Wakeup } from "../../platform/async/timers.ts";

@@ -5,9 +5,9 @@
  */
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
-import { estimateQueuedBytes, type EventOrError } from "../../core/bus/subscription/live_events.ts";
 import { formatStart } from "../../core/bus/subscription/period.ts";
 import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
+import { estimateQueuedBytes, type EventOrError } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { enforcePayloadLimit } from "../../core/event/payload.ts";
 import { escapeFilter } from "../../core/filter/foreign_wildcard.ts";

@@ -5,7 +5,7 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
-import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/live_events.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";

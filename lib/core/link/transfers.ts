@@ -7,7 +7,7 @@
 import { computeBackoffMs } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
-import { estimateQueuedBytes } from "../bus/subscription/live_events.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { RawEvent } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
 

@@ -6,7 +6,7 @@
  */
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
-import { estimateQueuedBytes } from "../../core/bus/subscription/live_events.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { type BusError, createPublicError } from "../../platform/errors/bus_error.ts";
 import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";

@@ -6,7 +6,7 @@
 import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import type { SessionName } from "../../core/bus/session_store.ts";
-import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/live_events.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic, TopicError } from "../../core/event/topic.ts";
 import { LARGE_MESSAGE_BYTES } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";

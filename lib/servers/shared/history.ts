@@ -6,8 +6,7 @@
  */
 import type { RawBus, RawSubscription } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
-import { estimateQueuedBytes } from "../../core/bus/subscription/live_events.ts";
-import { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
+import { estimateQueuedBytes, REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { UnreadableEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";

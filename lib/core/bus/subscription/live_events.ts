@@ -1,13 +1,13 @@
 /**
- * Live events in memory: their size, the budget that their queues share, and the tap that passes them on.
+ * Live events in memory: the budget that their queues share, and the tap that passes them on.
  *
  * @module
  */
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { getCeiling, scaleByMemory } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import type { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { RawEvent } from "../../event/event.ts";
+import { estimateQueuedBytes, type EventOrError } from "./subscription.ts";
 
 /** Default maximum of the bytes queued for one subscriber. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
@@ -17,21 +17,6 @@ const TOTAL_BUDGET_FACTOR = 16;
 
 /** Approximate memory of a queue slot, in bytes. Thousands of queues can have the same event. */
 const QUEUE_SLOT_BYTES = 32;
-
-/** An event, or the error that is reported in its place. */
-export type EventOrError = RawEvent | UnreadableEventError | GapError;
-
-/** Approximate memory of a queued event besides its payload, in bytes. */
-export const EVENT_OVERHEAD_BYTES = 256;
-
-/**
- * Returns the approximate memory of an event in a queue, in bytes.
- *
- * @param delivery an event, or the error that is reported in its place
- */
-export function estimateQueuedBytes(delivery: EventOrError): number {
-  return (delivery instanceof Error ? 0 : delivery.payload.length) + EVENT_OVERHEAD_BYTES;
-}
 
 /**
  * An event as it is queued. Several queues can have it.

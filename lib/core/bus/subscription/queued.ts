@@ -9,8 +9,14 @@ import { pluralize } from "../../../platform/encoding/plural.ts";
 import { markPublic, SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../../platform/runtime/memory_budget.ts";
 import { RawEvent } from "../../event/event.ts";
-import { EVENT_OVERHEAD_BYTES, type EventOrError, type LiveBudget, QueuedEvent } from "./live_events.ts";
-import { findEventTime, PullSubscription, type ReaderOptions } from "./subscription.ts";
+import { type LiveBudget, QueuedEvent } from "./live_events.ts";
+import {
+  EVENT_OVERHEAD_BYTES,
+  type EventOrError,
+  findEventTime,
+  PullSubscription,
+  type ReaderOptions,
+} from "./subscription.ts";
 
 /**
  * Number of queued events that a subscriber will soon read. Later ones stay longer, so their payloads are copied if

@@ -21,6 +21,21 @@ import { isExpired } from "../../event/headers.ts";
 import type { RawSubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 
+/** An event, or the error that is reported in its place. */
+export type EventOrError = RawEvent | UnreadableEventError | GapError;
+
+/** Approximate memory of a queued event besides its payload, in bytes. */
+export const EVENT_OVERHEAD_BYTES = 256;
+
+/**
+ * Returns the approximate memory of an event in a queue, in bytes.
+ *
+ * @param delivery an event, or the error that is reported in its place
+ */
+export function estimateQueuedBytes(delivery: EventOrError): number {
+  return (delivery instanceof Error ? 0 : delivery.payload.length) + EVENT_OVERHEAD_BYTES;
+}
+
 /** A call of `next()` that waits. */
 export interface PendingRead<Event> {
   resolve(result: IteratorResult<Event, undefined>): void;

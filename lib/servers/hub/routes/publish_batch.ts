@@ -18,7 +18,7 @@ import {
 } from "../../../core/bus/publish/json_line.ts";
 import { limitProducer, selectStripe } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
-import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/live_events.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";

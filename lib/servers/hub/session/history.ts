@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { estimateQueuedBytes } from "../../../core/bus/subscription/live_events.ts";
+import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
