@@ -131,6 +131,8 @@ export class Connection {
     this.#client.observers.add({
       onOpen: async (connection) => {
         this.#setState({ is: "joining" });
+        // A request that met the start of the outage says nothing about the hub now.
+        this.accessFailure.value = undefined;
         const confirmations = Array.from(this.#client.subscriptions, ({ ready }) => ready);
         await Promise.allSettled([...confirmations, this.#checkBus()]);
         await this.#subscribing;
