@@ -100,13 +100,10 @@ const PUBLISHERS: Record<string, Publisher> = {
   MQTT: {
     options: ["headers"],
     isThrottled: true,
-    publish(
-      servers,
-      topic,
-      payload,
-      { headers: { "Reply-To": capitalized, "reply-to": replyTo = capitalized, ...others } = {} },
-    ) {
+    publish(servers, topic, payload, { headers = {} }) {
       // As a user property, it would name no reply topic.
+      const { "Reply-To": capitalized, "reply-to": lowerCase, ...others } = headers;
+      const replyTo = lowerCase ?? capitalized;
       const properties = {
         ...replyTo === undefined ? {} : { responseTopic: replyTo.replace(".", "/") },
         ...Object.keys(others).length === 0 ? {} : { userProperties: others },
