@@ -63,10 +63,6 @@ export function toBatchSettings<Settings extends WorkerSettings>(settings: Setti
 /** Passes a batch to its worker for each call of {@linkcode addSlot}. */
 export class BatchCollector {
   readonly #jobs: Jobs;
-  /**
-   * The worker's jobs as a `WorkerJobs`, which reports when no job is ready and can withdraw its demand. It is
-   * `undefined` for a custom backend with another class, where each partial batch waits for its whole time.
-   */
   readonly #limits: BatchLimits;
   readonly #receiver: BatchReceiver;
   readonly #collected: RawJob[] = [];
@@ -141,7 +137,7 @@ export class BatchCollector {
 
   get #isIdle(): boolean {
     // Until the counts are equal, some jobs are on their way from the source to this collector.
-    return this.#jobs.isIdle && this.#jobs.demand === this.#requestedCount;
+    return this.#jobs.isIdle === true && this.#jobs.demand === this.#requestedCount;
   }
 
   /** Whether to wait for further jobs, while the group has none ready. */
@@ -191,7 +187,7 @@ export class BatchCollector {
 
   /** Leaves further jobs to other workers, while this one cannot begin them. */
   #withdrawRequests(): void {
-    if (this.#jobs.demand === 0) return;
+    if (!this.#jobs.demand || this.#jobs.withdrawDemand === undefined) return;
     this.#withdrawalCount++;
     this.#requestedCount -= this.#jobs.demand;
     this.#jobs.withdrawDemand();

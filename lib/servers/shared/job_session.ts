@@ -93,12 +93,12 @@ export class JobSession {
 
   /** Whether the bus has claimed jobs that wait for {@linkcode take}. */
   get hasPrefetched(): boolean {
-    return this.#jobs.hasPrefetched;
+    return this.#jobs.hasPrefetched === true;
   }
 
   /** Sets the function that is called when {@linkcode take} waits, and the group has no further job ready. */
   watchIdle(onIdle: (isBlocked: boolean) => void): void {
-    this.#jobs.onIdle = () => onIdle(this.#jobs.isBlocked);
+    this.#jobs.onIdle = () => onIdle(this.#jobs.isBlocked === true);
   }
 
   /** Whether the session holds a job. */

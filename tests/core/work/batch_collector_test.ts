@@ -415,3 +415,26 @@ Deno.test("a collector reports the error when its group fails", async () => {
   await setImmediate();
   assert.deepEqual(scene.calls, ["error no disk"]);
 });
+
+Deno.test("a custom backend whose workers only iterate gets its jobs in batches", async () => {
+  await using store = new MemoryBus();
+  const work = store.work.bind(store);
+  using _custom = replaceMethod(store, "work", (...request) => {
+    const jobs = work(...request);
+    return {
+      ready: jobs.ready,
+      next: () => jobs.next(),
+      return: () => jobs.return(),
+      [Symbol.asyncDispose]: () => jobs[Symbol.asyncDispose](),
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+    };
+  });
+  const bus = wrapBus(store);
+  await using creator = work("g", ">");
+  await creator.ready;
+  await publishNumbers(bus, 5);
+  const { calls } = await drain(bus, { batchSize: 2, batchWaitMs: 10 });
+  assert.deepEqual(calls.flat(), [0, 1, 2, 3, 4]);
+});
