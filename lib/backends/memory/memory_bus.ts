@@ -12,8 +12,7 @@ import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
-import { LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/live_events.ts";
-import { QueuedSubscription } from "../../core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription, Tap } from "../../core/bus/subscription/queued.ts";
 import { NOTHING_PRUNED, type Pruned, type PruneOptions } from "../../core/bus/upkeep.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained, ORIGIN_HEADER } from "../../core/event/headers.ts";

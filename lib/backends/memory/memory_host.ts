@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { LiveBudget, QueuedEvent } from "../../core/bus/subscription/live_events.ts";
+import type { LiveBudget, QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";

@@ -15,8 +15,8 @@ import type {
 import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
-import { LiveBudget } from "../../core/bus/subscription/live_events.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
+import { LiveBudget } from "../../core/bus/subscription/queued.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, locateText } from "../../platform/errors/bus_error.ts";

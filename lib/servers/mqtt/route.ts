@@ -4,7 +4,7 @@
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
-import type { QueuedEvent } from "../../core/bus/subscription/live_events.ts";
+import type { QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { SubscriptionIndex } from "../../core/filter/subscription_index.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";

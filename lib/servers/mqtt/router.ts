@@ -6,8 +6,7 @@
  */
 import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/live_events.ts";
-import { detachPayload } from "../../core/bus/subscription/queued.ts";
+import { detachPayload, LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
 import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { QueuedEvent } from "../../core/bus/subscription/live_events.ts";
+import { QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { MemoryOwner } from "../../platform/runtime/memory_budget.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
 import { type EventSource, loadEvent } from "./delivery.ts";

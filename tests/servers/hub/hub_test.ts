@@ -1,8 +1,8 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
 import { AbstractBus, MemoryBus, type RawEvent, type RawSubscription, SqliteBus } from "../../../lib/backends/mod.ts";
-import { QueuedEvent } from "../../../lib/core/bus/subscription/live_events.ts";
 import { markPublic } from "../../../lib/platform/errors/bus_error.ts";
+import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError } from "../../../mod.ts";

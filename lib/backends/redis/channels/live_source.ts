@@ -5,8 +5,7 @@
  * @module
  */
 import type { RawSubscribeOptions, RawSubscription, Selection } from "../../../core/bus/bus.ts";
-import { type LiveBudget, QueuedEvent } from "../../../core/bus/subscription/live_events.ts";
-import { QueuedSubscription } from "../../../core/bus/subscription/queued.ts";
+import { type LiveBudget, QueuedEvent, QueuedSubscription } from "../../../core/bus/subscription/queued.ts";
 import { GapError, type UnreadableEventError } from "../../../core/event/errors.ts";
 import { createFallbackId, type RawEvent } from "../../../core/event/event.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";

@@ -160,7 +160,7 @@ export class JobClient {
     if (this.#hubCheckedAt === undefined) return;
     const wasDown = realTime.now() - this.#hubCheckedAt > MIN_DOWNTIME_MS;
     this.#hubCheckedAt = realTime.now();
-    if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change((store) => prolongLeases(store), false);
+    if (wasDown && this.sql.get("SELECT 1 FROM leases")) await this.change(prolongLeases, false);
   }
 
   /** Removes some workers whose leases have expired. */
@@ -184,7 +184,7 @@ export class JobClient {
   async #flushOutbox(): Promise<void> {
     while (this.hasAnnouncements) {
       // The end of a job must be synced before an event announces it.
-      const events = await this.change((store) => takeAnnouncements(store));
+      const events = await this.change(takeAnnouncements);
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { key: id });
       await this.change((store) => removeAnnouncements(store, events.map(({ id }) => id)));
     }

@@ -1,8 +1,7 @@
 /** The subscription of a bus that stores no events, fed as a backend feeds it. */
 import assert from "node:assert/strict";
 import { RawEvent } from "../../../../lib/backends/mod.ts";
-import { LiveBudget, QueuedEvent } from "../../../../lib/core/bus/subscription/live_events.ts";
-import { QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
 import type { EventOrError, ReaderOptions } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";

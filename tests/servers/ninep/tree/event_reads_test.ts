@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import { LiveBudget, QueuedEvent } from "../../../../lib/core/bus/subscription/live_events.ts";
-import { QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
+import { LiveBudget, QueuedEvent, QueuedSubscription } from "../../../../lib/core/bus/subscription/queued.ts";
 import { FidEventStream } from "../../../../lib/servers/ninep/tree/event.ts";
 import type { OpenMode, ReadRequest } from "../../../../lib/servers/ninep/tree/file.ts";
 import { until, within } from "../../../support/deadline.ts";
