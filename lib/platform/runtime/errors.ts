@@ -23,14 +23,27 @@ export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(errorMessage(thrown), { cause: thrown });
 }
 
-/** Returns the result of an action whose failure needs no reason, or `undefined` if it throws. */
-export function tryOrUndefined<Result>(action: () => Result): Result | undefined {
+/**
+ * Returns the result of an action whose failure needs no reason, or `undefined` if it throws.
+ *
+ * @param isExpected selects the errors to ignore; by default, all
+ */
+export function tryOrUndefined<Result>(action: () => Result, isExpected?: ErrorTest): Result | undefined {
   try {
     return action();
-  } catch {
-    return undefined;
+  } catch (error) {
+    if (isExpected?.(error) === false) throw error;
   }
 }
+
+/** Returns a handler for `catch` that turns an expected error into `undefined`, and throws any other. */
+export function ignoreIf(isExpected: ErrorTest): (error: unknown) => undefined {
+  return (error) => {
+    if (!isExpected(error)) throw error;
+  };
+}
+
+type ErrorTest = (error: unknown) => boolean;
 
 /** Whether a thrown value is an error with one of these codes, such as `ENOENT`. */
 export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {

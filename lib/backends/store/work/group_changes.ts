@@ -43,10 +43,9 @@ interface FilterRemoval {
 export function createGroup(
   store: JobStore,
   name: string,
-  filters: readonly string[],
-  order: WorkOrder,
-  position: string,
+  request: Pick<Group, "filters" | "order" | "position">,
 ): Group {
+  const { filters, order, position } = request;
   const definition = formatFiniteJson({ filters, order, settings: {} });
   store.sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?, 0, 0)", name, definition, position, store.now);
   return store.getGroup(name);

@@ -59,7 +59,7 @@ export function joinGroup(
   finishDeletion(store, name);
   const existing = store.findGroup(name);
   const { order, settings } = mergeGroupSettings(name, existing ?? { order: "none", settings: {} }, request);
-  const group = existing ?? createGroup(store, name, filters ?? [">"], order, position);
+  const group = existing ?? createGroup(store, name, { filters: filters ?? [">"], order, position });
   const added = widenFilters(group, filters).slice(group.filters.length);
   if (order !== group.order) prepareOrder(store, group, order);
   const notice = added.length > 0 ? addFilters(store, name, added) : undefined;

@@ -1,63 +1,18 @@
 /**
- * The attempts of a worker: their start, their output and their answers.
+ * The attempts of a worker: their output and their answers.
  *
  * @module
  */
-import { REPLY_TO } from "../../../core/bus/request.ts";
 import { type JobAnswer, type JobOutput, joinOutput, NO_OUTPUT } from "../../../core/work/job.ts";
 import { computeGraceMs } from "../../../core/work/rules.ts";
 import type { LeaseTerms } from "../../../core/work/work.ts";
 import { addQuotedEvent, appendBatchOutput, findBatch, joinBatch } from "./batch_outputs.ts";
-import { type Claim, claimJobs, type Demand } from "./claim.ts";
-import type { EventPage } from "./group_host.ts";
 import { addWorker } from "./group_members.ts";
 import type { JobStore } from "./job_store.ts";
 import type { JobRow, StoredOutput, StoredWorkerOptions } from "./job_tables.ts";
-import {
-  endAttempt,
-  expireJobs,
-  EXPIRY_BATCH_SIZE,
-  replaceJob,
-  replaceNuls,
-  unblockLane,
-  updateJob,
-} from "./job_transitions.ts";
+import { endAttempt, replaceNuls } from "./job_transitions.ts";
 
-/** Begins attempts of the next jobs of a group. */
-export function beginAttempts(store: JobStore, name: string, demands: readonly Demand[]): Claim {
-  return claimJobs({
-    database: store.database,
-    backlog: store.backlog,
-    bookmarks: store.bookmarks,
-    now: store.now,
-    memory: store.getClaimMemory(name),
-    getGroup: () => store.getGroup(name),
-    advance: () => advanceGroup(store, name),
-    tryExpireAll: () => expireJobs(store, name) < EXPIRY_BATCH_SIZE,
-    updateJob: (job) => updateJob(store, job),
-    unblockLane: (job) => unblockLane(store, job),
-    replaceJob: (job, { id }) => replaceJob(store, job, id),
-    isRequest: (job) => isRequest(store, job),
-  }, demands);
-}
-
-function isRequest(store: JobStore, { name, id }: JobRow): boolean {
-  try {
-    return store.host.read(name, id)?.headers?.[REPLY_TO] !== undefined;
-  } catch {
-    // The job must run, so that its attempt reports the error.
-    return true;
-  }
-}
-
-function advanceGroup(store: JobStore, name: string): EventPage | undefined {
-  const group = store.getGroup(name);
-  const page = store.backlog.advance(group);
-  if (page !== undefined) store.groupCache.set(name, { ...group, position: page.position });
-  return page;
-}
-
-/** Adds output to an attempt, as {@linkcode beginAttempts} has returned it. */
+/** Adds output to an attempt, as its claim has returned it. */
 export function logOutput(store: JobStore, claimed: JobRow, output: JobOutput, options: StoredWorkerOptions): void {
   if (store.database.isLowOnSpace || readOwnedJob(store, claimed) === undefined) return;
   const { number, attempts } = claimed;
@@ -88,7 +43,7 @@ function readOwnedJob(store: JobStore, claimed: JobRow): JobRow | undefined {
   return row && { ...claimed, state: row.state, lane: row.lane, reason: row.reason, restarts: row.restarts };
 }
 
-/** Holds or starts a job, as {@linkcode beginAttempts} has returned it. Returns whether the worker still has it. */
+/** Holds or starts a job, as its claim has returned it. Returns whether the worker still has it. */
 export function setHeld(store: JobStore, claimed: JobRow, isHeld: boolean, options: StoredWorkerOptions): boolean {
   const job = readOwnedJob(store, claimed);
   if (job === undefined) return false;
@@ -103,7 +58,7 @@ export function setHeld(store: JobStore, claimed: JobRow, isHeld: boolean, optio
   return true;
 }
 
-/** Records the answer to a job, as {@linkcode beginAttempts} has returned it. Returns whether the worker still had it. */
+/** Records the answer to a job, as its claim has returned it. Returns whether the worker still had it. */
 export function answerJob(
   store: JobStore,
   claimed: JobRow,
@@ -113,28 +68,21 @@ export function answerJob(
 ): boolean {
   const job = readOwnedJob(store, claimed);
   if (job === undefined) return false;
-  if (answer.type === "lease") leaseJob(store, claimed, answer, options);
-  else endAttempt(store, job, answer, options, computeGraceMs(answer, options), Math.max(0, store.now - answeredAt));
+  if (answer.type === "lease") {
+    // The job moves to a new worker, which belongs to no process.
+    const { number } = addWorker(store, job.name, null, options);
+    addLease(store, number, answer);
+    store.sql.run("UPDATE jobs SET worker = ? WHERE number = ?", number, job.number);
+  } else {
+    endAttempt(store, job, answer, options, computeGraceMs(answer, options), Math.max(0, store.now - answeredAt));
+  }
   return true;
 }
 
-/** Moves a running job to a new worker, which belongs to no process. */
-function leaseJob(
-  store: JobStore,
-  job: JobRow,
-  terms: Pick<LeaseTerms, "secret" | "leaseMs">,
-  options: StoredWorkerOptions,
-): void {
-  const { number } = addWorker(store, job.name, null, options);
-  addLease(store, number, terms);
-  store.sql.run("UPDATE jobs SET worker = ? WHERE number = ?", number, job.number);
-}
+/** The terms of a lease that the store keeps. */
+export type StoredTerms = Pick<LeaseTerms, "secret" | "leaseMs">;
 
-export function addLease(
-  store: JobStore,
-  worker: number,
-  { secret, leaseMs }: Pick<LeaseTerms, "secret" | "leaseMs">,
-): void {
+export function addLease(store: JobStore, worker: number, { secret, leaseMs }: StoredTerms): void {
   const insert = "INSERT INTO leases VALUES (?, ?, ?, ?)";
   store.sql.run(insert, worker, secret, Math.ceil(leaseMs), store.computeDeadline(leaseMs));
 }

@@ -53,8 +53,3 @@ export function purgeJobs(
   releaseForgotten(store.sql, store.host.selectRemoved(ids));
   for (const id of ids) store.host.release?.(name, id);
 }
-
-/** Stops counting the discarded jobs that have left the history. */
-export function resetDiscarded(store: JobStore, name: string): void {
-  store.setGroupColumn(name, "discarded", 0);
-}

@@ -6,11 +6,10 @@
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "../../../core/work/job.ts";
 import { MAX_RENEWAL_WAIT_MS, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
-import type { LeaseTerms } from "../../../core/work/work.ts";
-import type { Claim } from "./claim.ts";
+import { type Claim, claimJobs } from "./claim.ts";
 import { recordProgress } from "./group_changes.ts";
 import { joinGroup, type JoinRequest, leaveGroup } from "./group_members.ts";
-import { addLease, beginAttempts, logOutput } from "./job_attempts.ts";
+import { addLease, logOutput, type StoredTerms } from "./job_attempts.ts";
 import type { JobStore } from "./job_store.ts";
 import {
   EXPIRED_LEASES,
@@ -36,14 +35,9 @@ export function expireLeases(store: JobStore, areServed: boolean): void {
 }
 
 /** Adds a worker for one job, under a lease. Without a job, the worker leaves again. */
-export function claimUnderLease(
-  store: JobStore,
-  name: string,
-  request: JoinRequest,
-  terms: Pick<LeaseTerms, "secret" | "leaseMs">,
-): Claim {
+export function claimUnderLease(store: JobStore, name: string, request: JoinRequest, terms: StoredTerms): Claim {
   const { number: worker, options: { filters, retries } } = joinGroup(store, name, request).member;
-  const claim = beginAttempts(store, name, [{ worker, filters, retries, jobs: 1, prefetch: 0 }]);
+  const claim = claimJobs(store, name, [{ worker, filters, retries, jobs: 1, prefetch: 0 }]);
   if (claim.jobs.length > 0) addLease(store, worker, terms);
   else store.sql.run("DELETE FROM workers WHERE number = ?", worker);
   if (!hasJobs(store.sql, name, "waiting")) recordProgress(store, name, [{ filters }]);

@@ -14,7 +14,7 @@ import type { ClientSocket } from "./transport.ts";
 const DRAIN_POLL_INTERVAL_MS = 1;
 
 /** The sending half of a connection. */
-export class FrameWriter {
+export class MessageWriter {
   /** The socket, while the connection is open. Other messages are dropped. */
   socket: ClientSocket | undefined;
   /** Whether the other end joins the fragments of a long message. */
