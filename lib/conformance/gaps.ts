@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import type { RawBus, RawSubscribeOptions } from "../core/bus/bus.ts";
-import { type Access, ACCESSES, type Store, type StoringBackend, testOnStores } from "./backend.ts";
+import { type Access, ACCESSES, connectThrough, type Store, type StoringBackend, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";
 import { awaitReady, take } from "./support/reading.ts";
@@ -112,15 +112,12 @@ async function resumeUnhandled(store: Store, access: Access, handled: string, re
   const cursor = { load: () => saved, save: (text: string) => void (saved = text) };
   const read = async (count: number, acknowledged: readonly string[]) => {
     const found: string[] = [];
-    await using bus = store.open();
-    const server = await access.serve(bus, 0);
-    const client = access.connect(bus, server.port);
+    await using stack = new AsyncDisposableStack();
+    const client = await connectThrough(access, stack.use(store.open()), stack);
     const onGap = () => found.push("GAP");
     const events = await take(client.subscribe("n", { cursor, ack: "manual", until: "now", onGap }), count);
     found.push(...events.map((event) => event.text()));
     for (const text of acknowledged) await events.find((event) => event.text() === text)?.ack();
-    await client.close();
-    await server.close();
     return found.join(" ");
   };
   const ids = await publish(store, ["n1", "n2", "other", "n3", "n4"]);
@@ -135,29 +132,23 @@ async function resumeUnhandled(store: Store, access: Access, handled: string, re
  */
 async function readWithCursor(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
   const found: string[] = [];
-  await using bus = store.open();
-  const server = await access.serve(bus, 0);
-  const client = access.connect(bus, server.port);
+  await using stack = new AsyncDisposableStack();
+  const client = await connectThrough(access, stack.use(store.open()), stack);
   const unhandled = [];
   await using events = client.subscribe("n", { cursor, ack: "manual", until: "now", onGap: () => found.push("GAP") });
   for await (const event of events) {
     found.push(event.text());
     if (unhandled.push(event) > inFlight) await unhandled.shift()?.ack();
   }
-  await client.close();
-  await server.close();
   return found.join(" ");
 }
 
 /** Starts a cursor at the stored events, and reads none. */
 async function initCursor(cursor: string, store: Store, access: Access): Promise<void> {
-  await using bus = store.open();
-  const server = await access.serve(bus, 0);
-  const client = access.connect(bus, server.port);
+  await using stack = new AsyncDisposableStack();
+  const client = await connectThrough(access, stack.use(store.open()), stack);
   const events = await awaitReady(client.subscribe("n", { cursor, from: "start" }));
   await events.return();
-  await client.close();
-  await server.close();
 }
 
 /** Returns the stored events and the gaps of one run. It acknowledges each event but one. */

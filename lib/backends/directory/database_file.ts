@@ -83,12 +83,7 @@ export function claimDatabase(path: string): boolean {
 /** Whether no process has a database open. One that is missing, damaged or another bus's counts as unused. */
 export function isDatabaseUnused(path: string): boolean {
   if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return true;
-  try {
-    return runIfUnused(path, () => true) ?? false;
-  } catch (error) {
-    if (isCorrupt(error)) return true;
-    throw error;
-  }
+  return tryOrUndefined(() => runIfUnused(path, () => true) ?? false, isCorrupt) ?? true;
 }
 
 /**

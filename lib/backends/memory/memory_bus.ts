@@ -19,7 +19,12 @@ import { findExpiry, hasPassed, isRetained, ORIGIN_HEADER } from "../../core/eve
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { createPublicError, markPublic, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
+import {
+  createEventRefusal,
+  createPublicError,
+  RefusedEventError,
+  wrapError,
+} from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
@@ -213,11 +218,10 @@ export class MemoryBus extends AbstractBus {
       for (const other of [...this.#retained.values()]) this.#retain(other);
       return this.#checkRetainedLimit(event);
     }
-    throw new RefusedEventError(
-      markPublic(
-        `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
-          "clear some, use a directory, or raise maxQueueBytes",
-      ),
+    throw createEventRefusal(
+      "refused",
+      `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
+        "clear some, use a directory, or raise maxQueueBytes",
     );
   }
 

@@ -6,23 +6,20 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import { DEFAULT_KEY_FOR_MS } from "../../core/bus/publish/options.ts";
+import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { type Clock, parseEpochMs, toEpochMs } from "../../platform/time/clock.ts";
 
-/** Approximate bytes of a key beside its text and its topic. */
-const KEY_OVERHEAD_BYTES = 192;
+/** Approximate bytes of an ordinary key, with its topic and its first event. The ledger's rules shorten a long one. */
+const KEY_BYTES = 320;
 
 /** The first event with each recent key. */
 export class RecentKeys {
-  readonly #maxBytes: number;
+  readonly #firstEvents: BoundedMap<string, Published>;
   readonly #clock: Clock;
-  /** Two generations, each of up to half of the bytes. The older one is dropped as a whole. */
-  #newer = new Map<string, Published>();
-  #older = new Map<string, Published>();
-  #newerBytes = 0;
 
   /** @param clock the clock that dates the events */
   constructor(maxBytes: number, clock: Clock) {
-    this.#maxBytes = maxBytes;
+    this.#firstEvents = new BoundedMap(Math.ceil(maxBytes / KEY_BYTES));
     this.#clock = clock;
   }
 
@@ -30,18 +27,12 @@ export class RecentKeys {
   publishOnce(topic: string, key: string, publish: () => Published): Published {
     // A topic has no space.
     const name = `${topic} ${key}`;
-    const first = this.#newer.get(name) ?? this.#older.get(name);
+    const first = this.#firstEvents.get(name);
     const windowStart = toEpochMs(this.#clock()) - DEFAULT_KEY_FOR_MS;
     if (first !== undefined && parseEpochMs(first.time) >= windowStart) return { ...first, duplicate: true };
 
-    if (this.#newerBytes > this.#maxBytes / 2) {
-      this.#older = this.#newer;
-      this.#newer = new Map();
-      this.#newerBytes = 0;
-    }
     const published = publish();
-    this.#newer.set(name, { ...published });
-    this.#newerBytes += name.length + KEY_OVERHEAD_BYTES;
+    this.#firstEvents.set(name, { ...published });
     return published;
   }
 }

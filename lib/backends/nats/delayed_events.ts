@@ -37,9 +37,9 @@ import type { EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import {
+  createEventRefusal,
   createPublicError,
   locateText,
-  markPublic,
   RefusedEventError,
   toErrorCode,
   toUnacknowledgedError,
@@ -292,26 +292,15 @@ export class NatsDelayedEvents implements DelayedEvents {
     const { max_msg_size: maxBytes } = await this.#ensureSource("event", side.stream, this.#busStream);
     const headerBytes = encodeHeaders(id, { via, headers }, scheduleHeaders).length + SERVER_HEADER_BYTES +
       4 * prefix.length + 2 * new TextEncoder().encode(subject).length;
-    if (maxBytes > 0 && payload.length + headerBytes > maxBytes) {
-      throw new RefusedEventError(
-        markPublic(
-          `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the stream's max_msg_size of ` +
-            `${maxBytes} bytes; shorten it, or raise that limit`,
-        ),
-      );
-    }
+    const checkSize = (max: number, limit: string) => {
+      if (payload.length + headerBytes <= max) return;
+      const reason = `with its headers, it exceeds ${limit}; shorten it, or raise that limit`;
+      throw createEventRefusal("refused", `cannot publish ${JSON.stringify(topic)} later: ${reason}`);
+    };
+    if (maxBytes > 0) checkSize(maxBytes, `the stream's max_msg_size of ${maxBytes} bytes`);
     // Neither the due event nor a read of its schedule may close the link of a leaf node.
     const fittingBytes = Math.floor(side.stream.connection.maxPayload * (side.stream.isRemote ? FETCHABLE_SHARE : 1));
-    if (payload.length + headerBytes > fittingBytes) {
-      throw new RefusedEventError(
-        markPublic(
-          `cannot publish ${
-            JSON.stringify(topic)
-          } later: with its headers, it exceeds the ${fittingBytes} bytes that ` +
-            "the server's max_payload leaves for a schedule; shorten it, or raise that limit",
-        ),
-      );
-    }
+    checkSize(fittingBytes, `the ${fittingBytes} bytes that the server's max_payload leaves for a schedule`);
     const copy = isRetained(headers) ? await this.#retained.locateCopy(topic) : undefined;
     if (copy !== undefined) await this.#ensureSource("copy", side.stream, copy.stream);
     await Promise.all([storeSchedule("event", subject), copy && storeSchedule("copy", copy.subject)]);

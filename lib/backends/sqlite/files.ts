@@ -218,11 +218,7 @@ function checkApplication(path: string): void {
   const sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
   // In this mode, a connection that can only read fails at a database with a WAL, and creates no file.
   sql.exec("PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE");
-  try {
-    checkApplicationId(sql);
-  } catch (error) {
-    if (!isIoError(error) && !isLocked(error)) throw error;
-  }
+  tryOrUndefined(() => checkApplicationId(sql), (error) => isIoError(error) || isLocked(error));
 }
 
 function checkApplicationId(sql: Sqlite): void {

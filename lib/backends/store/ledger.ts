@@ -105,11 +105,11 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const { topic } = raw;
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
-  const { headers, via, time, sync, keyForMs, keyQuota, due } = options;
+  const { headers, due } = options;
   const origin = readOrigin(headers);
   const key = options.key === headers?.[ORIGIN_HEADER] ? undefined : options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
-  const event = { topic, payload, headers, via, time, origin, sync, producer, key, keyForMs, keyQuota };
+  const event = { ...options, topic, payload, origin, producer, key };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {

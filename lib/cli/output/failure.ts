@@ -8,7 +8,7 @@ import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter_error.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError, ERROR_CODES, toErrorCode } from "../../platform/errors/bus_error.ts";
-import { errorMessage, explainPermissionError } from "../../platform/runtime/errors.ts";
+import { errorMessage, explainPermissionError, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */
@@ -83,11 +83,8 @@ export function formatLogLine(commandName: string, message: string, { level = "i
  * @param line the line, without a newline
  */
 export function printError(line: string): void {
-  try {
-    console.error(line);
-  } catch {
-    // There is no other place to report this error.
-  }
+  // There is no other place to report a failure of this.
+  tryOrUndefined(() => console.error(line));
 }
 
 /** Logs why a running server cannot use a changed file. */

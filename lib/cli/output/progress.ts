@@ -4,6 +4,7 @@
  * @module
  */
 import { writeAllSync } from "../../platform/encoding/bytes.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { logLine } from "./failure.ts";
 
 /** Delay before the bar appears, and between two updates, in milliseconds. */
@@ -65,11 +66,8 @@ export class ProgressBar implements Disposable {
 }
 
 function writeStderr(text: string): void {
-  try {
-    writeAllSync(Deno.stderr, text);
-  } catch {
-    // Standard error is closed.
-  }
+  // Standard error may be closed.
+  tryOrUndefined(() => writeAllSync(Deno.stderr, text));
 }
 
 /** Time after which a user wonders why nothing happens, in milliseconds. */

@@ -5,7 +5,7 @@
  */
 import { sleep } from "../../platform/async/timers.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { errorReason, ignoreIf } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
 /** Buffer size that triggers a flush. */
@@ -107,11 +107,7 @@ export async function print(content: Uint8Array | string): Promise<void> {
  * @throws {CommandError} If standard output cannot be written.
  */
 export async function printResult(content: Uint8Array | string): Promise<void> {
-  try {
-    await print(content);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
-  }
+  await print(content).catch(ignoreIf((error) => error instanceof Deno.errors.BrokenPipe));
 }
 
 /**

@@ -8,7 +8,7 @@ import type { Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import { isScheduled, normalizePublishOptions, resolveOverdue } from "../../core/bus/publish/options.ts";
 import type { Jobs } from "../../core/work/work.ts";
-import { createPublicError, markPublic, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { createEventRefusal, createPublicError } from "../../platform/errors/bus_error.ts";
 
 const REFUSAL = "the server was given no bus, so a restart would lose it; " +
   "start the server with a bus, such as a directory, or with mem: to accept that loss";
@@ -27,9 +27,7 @@ export class DefaultBus extends MemoryBus {
       ? resolveOverdue(topic, normalizePublishOptions(topic, options))
       : undefined;
     if (overdue !== undefined) return await super.publish(topic, payload, overdue);
-    throw new RefusedEventError(markPublic(`cannot schedule ${JSON.stringify(topic)}: ${REFUSAL}`), {
-      code: "unsupported",
-    });
+    throw createEventRefusal("unsupported", `cannot schedule ${JSON.stringify(topic)}: ${REFUSAL}`);
   }
 
   protected override workOn(group: string): Jobs {

@@ -4,6 +4,7 @@
  * @module
  */
 import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { RawEvent } from "../event/event.ts";
 import { DIRECT_TOPIC, REPLY_PREFIX } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
@@ -70,11 +71,7 @@ export function createAnnouncement(
 }
 
 function parseChain(readEvent: () => RawEvent | undefined): readonly unknown[] {
-  try {
-    const { chain } = JSON.parse(readEvent()?.text() ?? "{}");
-    return Array.isArray(chain) ? chain : [];
-  } catch {
-    // Any publisher can use such a topic.
-    return [];
-  }
+  // Any publisher can use such a topic, with any payload.
+  const chain = tryOrUndefined(() => JSON.parse(readEvent()?.text() ?? "{}").chain);
+  return Array.isArray(chain) ? chain : [];
 }

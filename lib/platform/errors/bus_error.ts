@@ -36,8 +36,8 @@ export function markPublic(message: string): PublicText {
 }
 
 /** Returns an error whose message clients may read, under the conditions of {@linkcode markPublic}. */
-export function createPublicError(code: ErrorCode, message: string, options?: ErrorOptions): BusError {
-  return new BusError(code, markPublic(message), options);
+export function createPublicError(code: ErrorCode, message: string): BusError {
+  return new BusError(code, markPublic(message));
 }
 
 /** Returns a message that clients may read, with "the bus" in place of its location. */
@@ -107,6 +107,11 @@ export class RefusedEventError extends BusError {
   }
 }
 
+/** Returns a refusal of an event that clients may read, under the conditions of {@linkcode markPublic}. */
+export function createEventRefusal(code: ErrorCode, message: string): RefusedEventError {
+  return new RefusedEventError(markPublic(message), { code });
+}
+
 /**
  * Refuses to publish an event.
  *
@@ -114,7 +119,7 @@ export class RefusedEventError extends BusError {
  * @throws {RefusedEventError} Always.
  */
 export function refuseEvent(topic: string, reason: string, code: ErrorCode = "invalid"): never {
-  throw new RefusedEventError(markPublic(`cannot publish ${JSON.stringify(topic)}: ${reason}`), { code });
+  throw createEventRefusal(code, `cannot publish ${JSON.stringify(topic)}: ${reason}`);
 }
 
 /**

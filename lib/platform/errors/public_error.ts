@@ -64,8 +64,7 @@ export function formatPublicError(error: unknown, log: Log = logToConsole): stri
   // The errors for topics, filters and envelopes have this property, too.
   const { publicText }: Partial<BusError> = Object(error);
   if (publicText !== undefined && publicText.privateReason === undefined) return publicText.format();
-  const logThrottled = throttledLogs.get(log) ?? throttleLog(log);
-  throttledLogs.set(log, logThrottled);
+  const logThrottled = throttledLogs.getOrInsertComputed(log, throttleLog);
   logThrottled(errorMessage(error), errorMessage(error));
   const summary = publicText?.format() ?? GENERAL_SENTENCES[toErrorCode(error)];
   const reason = listCauses(error).map(findSystemReason).find(Boolean);

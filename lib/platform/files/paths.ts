@@ -32,12 +32,7 @@ export function findNameStart(path: string): number {
  * @returns the result of `action`; `undefined` if the file is missing
  */
 export function ignoreNotFound<Result>(action: () => Result): Result | undefined {
-  try {
-    return action();
-  } catch (error) {
-    if (isSystemError(error, "NotFound")) return undefined;
-    throw error;
-  }
+  return tryOrUndefined(action, (error) => isSystemError(error, "NotFound"));
 }
 
 /** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */

@@ -323,11 +323,8 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
   createFile(temporary, "", permissions).close();
   const isLinked = tryLinkFile(temporary, path);
   removeQuietly(temporary);
-  try {
-    if (!isLinked) createFile(path, "", permissions).close();
-  } catch (error) {
-    if (!isSystemError(error, "AlreadyExists")) throw error;
-  }
+  if (isLinked) return;
+  tryOrUndefined(() => createFile(path, "", permissions).close(), (error) => isSystemError(error, "AlreadyExists"));
 }
 
 /**

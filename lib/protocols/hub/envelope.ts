@@ -209,11 +209,7 @@ export function decodeEnvelopeContent(envelope: Envelope): EventContent {
  * @throws {EnvelopeError} If the envelope's `payload_base64` is not base64.
  */
 export function decodeEnvelopePayload({ payload, payload_base64, headers }: Partial<Envelope>): Uint8Array | string {
-  if (payload_base64 === undefined) {
-    // A hub that does not read JSON after a byte order mark sends it as a string. Quotes would change its bytes.
-    const isMarked = typeof payload === "string" && payload.startsWith("\ufeff") && !headers?.["content-type"];
-    return isMarked && payload.isWellFormed() ? payload : jsonToPayload(payload, headers);
-  }
+  if (payload_base64 === undefined) return jsonToPayload(payload, headers);
   const bytes = parseBase64(payload_base64);
   if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
   return bytes;

@@ -8,7 +8,7 @@ import { sleep } from "../../platform/async/timers.ts";
 import { createPublicError } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import { explainProxyError, fetchWithProxy } from "../../platform/network/proxy.ts";
-import { errorMessage, formatRootCause, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { errorMessage, formatRootCause, ignoreIf, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { createLocalJWKSet, errors, type JWSHeaderParameters } from "./jose.ts";
 
@@ -80,11 +80,7 @@ export class RemoteKeys {
   };
 
   async #findKnownKey(header: JWSHeaderParameters): Promise<CryptoKey | undefined> {
-    try {
-      return await this.#keys?.(header);
-    } catch (error) {
-      if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
-    }
+    return await this.#keys?.(header).catch(ignoreIf((error) => error instanceof errors.JWKSNoMatchingKey));
   }
 
   async #refresh(): Promise<void> {

@@ -10,7 +10,7 @@ import { deriveScheduleId, hashScheduleKey, resolveRecurrence } from "../../core
 import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
-import { BusError, markPublic, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, createEventRefusal, markPublic } from "../../platform/errors/bus_error.ts";
 import { realTime } from "../../platform/time/clock.ts";
 
 /**
@@ -234,17 +234,13 @@ export class Usage {
     const failure = `cannot schedule ${JSON.stringify(topic)}`;
     if (later === undefined || !capabilities.publishedBy) {
       const remedy = "serve a directory, a SQLite bus, or NATS";
-      throw new RefusedEventError(markPublic(`${failure}: this bus cannot list a client's schedules; ${remedy}`), {
-        code: "unsupported",
-      });
+      throw createEventRefusal("unsupported", `${failure}: this bus cannot list a client's schedules; ${remedy}`);
     }
     const { schedules, scheduledBytes } = this.#limits;
     if (schedules === Infinity && scheduledBytes === Infinity) return;
     const bytes = toPayloadBytes(topic, payload);
     if (bytes.length > scheduledBytes) {
-      throw new RefusedEventError(
-        markPublic(`${failure}: ${this.#recordHit("scheduledBytes", "shorten the payload")}`),
-      );
+      throw createEventRefusal("refused", `${failure}: ${this.#recordHit("scheduledBytes", "shorten the payload")}`);
     }
     const replacedId = deriveScheduleId(topic, bytes, { ...options, ...resolveRecurrence(topic, options) });
     const others = (await later.list({ author: this.#name })).filter(({ id }) => id !== replacedId);

@@ -73,9 +73,9 @@ export class Presence {
     if (!session.isOpen) return;
     const room: Room = this.#rooms.getOrInsertComputed(topic, () => ({ topic, sessions: new Map(), members: [] }));
     room.sessions.set(session, "members");
-    const topics = this.#topicsBySession.get(session) ?? new Map<string, Entry>();
+    const topics = this.#topicsBySession.getOrInsertComputed(session, () => new Map());
     topics.get(topic)?.release();
-    this.#topicsBySession.set(session, topics.set(topic, { ref, release }));
+    topics.set(topic, { ref, release });
     this.#scheduleReport(topic);
   }
 

@@ -6,7 +6,7 @@
  */
 import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { detachPayload, LiveBudget, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
+import { detachPayload, LiveBudget, QueuedEvent, type Tap } from "../../core/bus/subscription/queued.ts";
 import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
@@ -40,13 +40,16 @@ interface Source {
   readonly waiting: { readonly until: string; resolve(): void }[];
 }
 
+/** `mem:` has a tap. `RawBus` cannot declare it, since a browser's project must be able to check that type. */
+type TappedBus = RawBus & { readonly tap?: Tap };
+
 /** The routes of a server. It reads the bus while there are any. */
 export class Router {
   /** The memory budget for the queues of all feeds. */
   readonly budget: LiveBudget;
   /** The mark after the events that the feeds have received. After a failure, the router resumes there. */
   mark: Mark = { count: 0, maxTime: "", position: undefined };
-  readonly #bus: RawBus;
+  readonly #bus: TappedBus;
   readonly #routes = new Set<Route>();
   readonly #index = new RouteIndex(MAX_CACHED_ROUTES);
   /** Whether the router reads only some events, and its positions also pass the others. */
@@ -56,10 +59,10 @@ export class Router {
   #isRecovering = false;
   #batchBytes = 0;
 
-  constructor(bus: RawBus, { canResume }: Capabilities) {
+  constructor(bus: TappedBus, { canResume }: Capabilities) {
     this.#bus = bus;
     this.#skipsEvents = bus.capabilities.select && canResume;
-    this.budget = Tap.find(bus)?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+    this.budget = bus.tap?.budget ?? new LiveBudget(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
   }
 
   /**
@@ -160,9 +163,8 @@ export class Router {
   async #follow(source: Source): Promise<void> {
     const bus = this.#bus;
     const { signal } = source.stop;
-    const tap = Tap.find(bus);
-    if (tap !== undefined) {
-      tap.listen((event) => this.#route(event, undefined), signal);
+    if (bus.tap !== undefined) {
+      bus.tap.listen((event) => this.#route(event, undefined), signal);
       return source.ready.resolve(undefined);
     }
     if (this.mark.position !== undefined) await this.#recover(this.mark.position, signal);

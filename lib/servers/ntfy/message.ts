@@ -7,6 +7,7 @@
 import { type EventParts, toUtf8Payload } from "../../core/event/event.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { decodePercentEscapes } from "../../platform/network/address.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Action, parseActions } from "./actions.ts";
 import { NtfyError } from "./error.ts";
@@ -91,10 +92,6 @@ function encodeContent(payload: Uint8Array): Pick<Message, "message" | "encoding
 }
 
 function parseActionsHeader(header: string): Message["actions"] {
-  try {
-    return parseActions(header).map((action, index) => ({ id: `action${index + 1}`, ...action }));
-  } catch (error) {
-    if (error instanceof NtfyError) return undefined;
-    throw error;
-  }
+  const actions = tryOrUndefined(() => parseActions(header), (error) => error instanceof NtfyError);
+  return actions?.map((action, index) => ({ id: `action${index + 1}`, ...action }));
 }

@@ -12,6 +12,7 @@ import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
+import { ignoreIf } from "../../platform/runtime/errors.ts";
 import { PageBudget } from "../../platform/runtime/memory_budget.ts";
 
 /** Number of events on a page, unless the client names another. */
@@ -66,12 +67,8 @@ type Entry = RawEvent | (Partial<EventHead> & { readonly payload: "lost" });
  * @throws The reason of the signal, if that is aborted.
  */
 export async function readHistoryPage(bus: RawBus, query: HistoryQuery): Promise<HistoryPage> {
-  try {
-    return await searchPage(bus, query, "refuse");
-  } catch (error) {
-    if (!(error instanceof OversizedEventError)) throw error;
-  }
-  return await oversizedSearches.run(() => searchPage(bus, query, "keep"));
+  const page = await searchPage(bus, query, "refuse").catch(ignoreIf((error) => error instanceof OversizedEventError));
+  return page ?? await oversizedSearches.run(() => searchPage(bus, query, "keep"));
 }
 
 async function searchPage(bus: RawBus, query: HistoryQuery, oversized: "refuse" | "keep"): Promise<HistoryPage> {

@@ -150,7 +150,3 @@ Deno.test("property: an envelope keeps every byte string", async () => {
     { numRuns: 5000 },
   );
 });
-
-Deno.test("a string with a byte order mark and no content-type keeps its bytes", () => {
-  assert.equal(decodeEnvelopePayload({ payload: '\ufeff{"a":1}' }), '\ufeff{"a":1}');
-});

@@ -8,6 +8,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { IS_WATCH_RELIABLE } from "../../../platform/files/watch_directory.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../../store/event_name.ts";
@@ -233,12 +234,10 @@ export async function rescanDirectory(
     await writeWhenUnlocked(index, () => index.remove(removedNames), signal);
     if (isTimeSliceOver()) await yieldOrAbort();
   }
-  try {
+  // The record only saves the next listing.
+  tryOrUndefined(() => {
     if (!isIndexFresh(index)) index.freshness = isComplete ? initialFreshness : { ...initialFreshness, version: "" };
-  } catch (error) {
-    // The record only saves the next listing.
-    if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
-  }
+  }, (error) => isLocked(error) || isOutOfSpaceError(error));
   const durationMs = realTime.now() - startedAt;
   if (fileCount >= LARGE_DIRECTORY_FILES && durationMs >= SLOW_LISTING_MS) onSlowListing?.(fileCount, durationMs);
 }

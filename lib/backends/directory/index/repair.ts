@@ -4,7 +4,7 @@
  * @module
  */
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError, suggestDiskRemedy } from "../../../platform/sqlite/sqlite.ts";
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { UntrustedFileError } from "../database_file.ts";
@@ -61,10 +61,5 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
 }
 
 function passesIntegrityCheck(index: EventIndex): boolean {
-  try {
-    return index.isConsistent();
-  } catch (error) {
-    if (isCorrupt(error)) return false;
-    throw error;
-  }
+  return tryOrUndefined(() => index.isConsistent(), isCorrupt) ?? false;
 }

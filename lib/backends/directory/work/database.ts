@@ -19,7 +19,13 @@ import {
   syncParent,
 } from "../../../platform/files/writer.ts";
 import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
-import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import {
+  errorMessage,
+  errorReason,
+  ignoreIf,
+  isOutOfDescriptors,
+  tryOrUndefined,
+} from "../../../platform/runtime/errors.ts";
 import {
   type FileInfo,
   hasPermission,
@@ -120,11 +126,7 @@ export class SharedDatabase implements AsyncDisposable {
 
   /** Returns the database; `undefined` if there is none. */
   async open(): Promise<DirectoryDatabase | undefined> {
-    try {
-      return await this.#open(false);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
+    return await this.#open(false).catch(ignoreIf((error) => error instanceof Deno.errors.NotFound));
   }
 
   /** Returns the database, which is created with the bus if it is missing. */
@@ -311,12 +313,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
       await this.#retry(() => this.sql.get(`SELECT 1 FROM ${table} NOT INDEXED LIMIT 1`), false);
     }
     if (this.#isWritable) return;
-    try {
-      // SQLite opens a file that it may only read without an error.
-      this.sql.exec("DELETE FROM staged WHERE false");
-    } catch (error) {
-      if (!isLocked(error)) throw error;
-    }
+    // SQLite opens a file that it may only read without an error.
+    tryOrUndefined(() => this.sql.exec("DELETE FROM staged WHERE false"), isLocked);
     this.#isWritable = true;
   }
 

@@ -8,6 +8,7 @@
  */
 import type { Published } from "../../../core/bus/bus.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { ignoreIf } from "../../../platform/runtime/errors.ts";
 import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { findHeaderValue, parseStoredHeaders } from "../headers.ts";
 import type { StoredMsg } from "../library.ts";
@@ -121,12 +122,8 @@ export class MoveArchive {
   async #fetchPart(name: string, part: number): Promise<StoredMsg | null> {
     const query = { last_by_subj: this.#formatSubject(name, part) };
     const { connection, manager } = this.#busStream;
-    try {
-      return await connection.request(() => manager.streams.getMessage(this.sideStream.name, query));
-    } catch (error) {
-      if (isStreamNotFound(error)) return null;
-      throw error;
-    }
+    const request = () => manager.streams.getMessage(this.sideStream.name, query);
+    return await connection.request(request).catch(ignoreIf(isStreamNotFound)) ?? null;
   }
 
   #formatSubject(name: string, part: number | "*"): string {

@@ -12,6 +12,7 @@ import { toLostWorkerOutcome } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
+import { ignoreIf } from "../../../platform/runtime/errors.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import type { Row } from "../../store/event_table.ts";
 import type { MoveSource } from "../../store/move/source.ts";
@@ -249,10 +250,8 @@ function convertJob(delivered: AttemptedJob, old: OpenJob | undefined): JobRecor
 async function awaitJobs(consumer: GroupConsumer, count: number, end: number): Promise<Msg[]> {
   const { stream, group } = consumer;
   for (const deadline = realTime.now() + PUBLISH_TIMEOUT_MS; realTime.now() < deadline; await sleep(RETRY_DELAY_MS)) {
-    const messages = await pullJobs(consumer, count).catch((error) => {
-      if (error instanceof errors.NoRespondersError) return [];
-      throw error;
-    });
+    const messages = await pullJobs(consumer, count)
+      .catch(ignoreIf((error) => error instanceof errors.NoRespondersError)) ?? [];
     if (messages.length > 0 || await stream.fetchMessage({ seq: end }) === null) return messages;
   }
   throw new Error(`the consumer of the group ${group} does not deliver its jobs`);

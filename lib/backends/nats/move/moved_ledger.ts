@@ -10,6 +10,7 @@
 import type { Published, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { checkRetryAge, isScheduled } from "../../../core/bus/publish/options.ts";
 import { shortenId } from "../../../core/bus/publish/recurrence.ts";
+import { ignoreIf } from "../../../platform/runtime/errors.ts";
 import { isForbidden } from "../error_reason.ts";
 import type { Stream } from "../stream/stream.ts";
 import { type ArchivedLedger, MoveArchive } from "./archive.ts";
@@ -37,10 +38,7 @@ export class MovedLedger {
   static async open(stream: Stream): Promise<MovedLedger | undefined> {
     const end = stream.moveMark?.end;
     if (end === undefined || Date.now() >= end.ledgerUntil) return undefined;
-    const read = () =>
-      new MoveArchive(stream).read("ledger").catch((error) => {
-        if (!isForbidden(error)) throw error;
-      });
+    const read = () => new MoveArchive(stream).read("ledger").catch(ignoreIf(isForbidden));
     const ledger = await stream.requestOnce("read the moved keys", read);
     return new MovedLedger(end, ledger ?? { keys: [], receipts: [], completeSince: end.finishedAt });
   }

@@ -5,7 +5,7 @@
  * @module
  */
 import { sleep } from "../../../platform/async/timers.ts";
-import { warn } from "../../../platform/runtime/errors.ts";
+import { ignoreIf, warn } from "../../../platform/runtime/errors.ts";
 import { JetStreamApiError, type StreamConfig, type StreamInfo } from "../library.ts";
 import { toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
@@ -58,11 +58,7 @@ async function tryLock(stream: Stream): Promise<boolean> {
     // As many as the stream has. The only replica might be on a dead node, where it would neither answer nor expire.
     num_replicas: 0,
   };
-  try {
-    await stream.connection.request(() => stream.manager.consumers.add(stream.name, config));
-    return true;
-  } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === CONSUMER_EXISTS) return false;
-    throw error;
-  }
+  const lock = await stream.connection.request(() => stream.manager.consumers.add(stream.name, config))
+    .catch(ignoreIf((error) => error instanceof JetStreamApiError && error.code === CONSUMER_EXISTS));
+  return lock !== undefined;
 }

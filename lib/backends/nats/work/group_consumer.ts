@@ -12,6 +12,7 @@ import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError, createPublicError } from "../../../platform/errors/bus_error.ts";
+import { ignoreIf } from "../../../platform/runtime/errors.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { describeNatsError, wrapNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
@@ -316,11 +317,7 @@ export class GroupConsumer {
   /** Deletes the consumer, unless that has happened already. */
   async delete(): Promise<void> {
     const { connection, manager, name } = this.stream;
-    try {
-      await connection.request(() => manager.consumers.delete(name, this.name));
-    } catch (error) {
-      if (!isConsumerNotFound(error)) throw error;
-    }
+    await connection.request(() => manager.consumers.delete(name, this.name)).catch(ignoreIf(isConsumerNotFound));
   }
 
   /**
@@ -330,13 +327,8 @@ export class GroupConsumer {
    * @throws {Error} If the request fails.
    */
   async hasLostStream(): Promise<boolean> {
-    try {
-      await this.stream.fetchState();
-      return this.stream.id !== this.#streamId;
-    } catch (error) {
-      if (isStreamNotFound(error)) return true;
-      throw error;
-    }
+    const state = await this.stream.fetchState().catch(ignoreIf(isStreamNotFound));
+    return state === undefined || this.stream.id !== this.#streamId;
   }
 
   /**
@@ -429,12 +421,8 @@ export class GroupConsumer {
  */
 export async function fetchConsumerInfo(stream: Stream, group: string): Promise<ConsumerInfo | undefined> {
   const { connection, manager, name } = stream;
-  try {
-    return await connection.request(() => manager.consumers.info(name, CONSUMER_PREFIX + group), CHEAP);
-  } catch (error) {
-    if (isConsumerNotFound(error)) return undefined;
-    throw error;
-  }
+  return await connection.request(() => manager.consumers.info(name, CONSUMER_PREFIX + group), CHEAP)
+    .catch(ignoreIf(isConsumerNotFound));
 }
 
 function isConsumerNotFound(error: unknown): boolean {

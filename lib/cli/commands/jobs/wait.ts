@@ -90,6 +90,7 @@ async function finishBy(deadline: number, poll: Promise<Progress>): Promise<Prog
 async function createPoll(group: ChosenGroup, { ids, filters, bus }: WaitOptions): Promise<() => Promise<Progress>> {
   if (filters.length > 0) return () => pollMatchingJobs(group, filters, bus);
   if (ids.length === 0) return () => pollGroup(group);
+  // A hub reports the capabilities of its bus only over a WebSocket, and this command needs just HTTP.
   await group.groups.firstJobs(group.name, { states: ["cancelled"], order: "oldest", limit: 1 }).catch((error) => {
     // A publisher may look up its own jobs, but list none.
     if (hasCode(error, "forbidden")) return;

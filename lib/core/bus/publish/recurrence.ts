@@ -6,7 +6,7 @@
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
-import { type ErrorCode, markPublic, RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { createEventRefusal, type ErrorCode, type RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { loadBuiltinModule } from "../../../platform/runtime/node.ts";
 import { describeWrongZone, getLocalTimeZone, isZoneAbbreviation } from "../../../platform/time/zone.ts";
 import type { RawPublishOptions } from "../bus.ts";
@@ -70,7 +70,7 @@ export function recursWithinMinute(cron: string): boolean {
 
 /** Returns the error for a recurring event that a bus refuses. */
 export function createRecurrenceError(topic: string, reason: string, code: ErrorCode = "invalid"): RefusedEventError {
-  return new RefusedEventError(markPublic(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`), { code });
+  return createEventRefusal(code, `cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`);
 }
 
 /**

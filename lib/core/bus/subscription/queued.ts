@@ -106,14 +106,6 @@ export class Tap {
     this.budget = budget;
   }
 
-  /**
-   * Returns the tap of a bus. Only a bus that is in this process and stores no events has one. It is not in `RawBus`,
-   * whose types a browser's project must be able to check.
-   */
-  static find(bus: object): Tap | undefined {
-    return "tap" in bus && bus.tap instanceof Tap ? bus.tap : undefined;
-  }
-
   /** Calls a function with each event until the signal is aborted. The function must not throw or publish. */
   listen(listener: (event: QueuedEvent<RawEvent>) => void, signal: AbortSignal): void {
     this.#listeners.add(listener);
