@@ -77,7 +77,7 @@ function formatFooter(buses: readonly Operand[], backends: readonly Backend[]): 
     backends.filter((backend) => acceptsBackend(bus, backend) || bus.suggestions?.includes(backend.addresses[0]));
   const formatAddresses = (bus: Operand) => listAccepted(bus).map(({ addresses }) => addresses[0]).join(", ");
   const lines = [...Map.groupBy(buses, formatAddresses)].map(([addresses, operands]) => {
-    const fallback = last.hasNoFallback ? "" : addresses.includes("mem:") ? ", or mem:" : ", or .";
+    const fallback = last.hasNoFallback ? "" : addresses.includes("mem:") ? ", or a bus in memory" : ", or .";
     const name = last.optional
       ? `BUS (default: $OLLIE_BUS${fallback})`
       : operands.map(({ value }) => value).join(" and ");

@@ -43,7 +43,7 @@ const ACTIONS = {
   show: "print a job with its payload, result and attempts (default: the newest)",
   logs: "print the output of a job (default: the newest)",
   wait: "wait until jobs have ended, and exit with status 1 unless all succeeded (default: all jobs)",
-  cancel: "cancel a waiting or running job",
+  cancel: "cancel a job that has not ended",
   retry: "retry a job now, or restart a running one (default: all dead jobs)",
   drop: "discard a job, but keep its event (default: all dead jobs)",
   pause: "stop starting jobs of the group, and let running ones finish",
