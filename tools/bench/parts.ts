@@ -27,6 +27,7 @@ import { formatTable } from "./report.ts";
 import { benchRestart } from "./restart.ts";
 import { benchRetention } from "./retention.ts";
 import { benchSqlite, benchSqliteKeys, benchSqliteQueries } from "./sqlite.ts";
+import { benchStart } from "./start.ts";
 import { benchWork } from "./work.ts";
 
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
@@ -43,6 +44,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   million: benchMillion,
   retention: benchRetention,
   home: benchHome,
+  start: benchStart,
   work: benchWork,
   batches: benchBatches,
   persistent: benchPersistent,

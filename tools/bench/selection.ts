@@ -26,6 +26,8 @@ const SELECTION: Readonly<Record<string, readonly Choice[]>> = {
     ["work", "jobs through a hub, 1 at a time", "BullMQ", "jobs through a hub, 1 at a time"],
     ["work", "jobs through a hub, 64 at a time", "BullMQ", "jobs through a hub, 64 at a time"],
     ["batches", "200,000 rows of 50 bytes, inside Node", "BullMQ", "200,000 jobs in batches, inside Node"],
+    ["persistent", "50 bytes, one at a time", "Celery", "a Python function as a worker"],
+    ["persistent", "50 bytes, one at a time", "huey", "a Python function as a worker"],
     ["work", "the same with `--no-sync`", "`xargs", "commands through `ollie work -j 2 --no-sync`"],
   ],
   clients: [
@@ -39,6 +41,7 @@ const SELECTION: Readonly<Record<string, readonly Choice[]>> = {
     ],
     ["mqtt", "memory for 1,000 devices with 10 filters each", "mosquitto", "MQTT: memory for 1,000 devices"],
     ["home", "a hub on a SQLite bus: CPU", "ntfy", "CPU at one event a second"],
+    ["start", "a hub on a SQLite bus", "JetStream", "the start of a server"],
   ],
 };
 

@@ -17,7 +17,8 @@ export async function describeSetup(): Promise<string> {
     name.replace(/(\[\w+\])?(@|==)(?=[\d.]+$)/, " ")
   );
   return [
-    `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
+    `- ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
+    `- The executable has Deno ${await readBuildVersion()}. Programs that import Ollie run on Deno ${Deno.version.deno}.`,
     `- Files on ${fileSystem.trim().split("\n").at(-1)}.`,
     `- Peers: ${[...await Promise.all(VERSION_COMMANDS.map(readVersion)), ...packages].join(", ")}.`,
   ].join("\n");
@@ -26,6 +27,11 @@ export async function describeSetup(): Promise<string> {
 /** Returns the line that dates a table, since later runs may measure only some parts. */
 export function describeDate(): string {
   return `Measured on ${Temporal.Now.plainDateISO("UTC")}, on ${cpus()[0].model}.`;
+}
+
+/** An executable has the Deno that compiles it. */
+async function readBuildVersion(): Promise<string> {
+  return (await readVersion([Deno.env.get("BUILD_DENO") ?? Deno.execPath(), "--version"])).split(" ").at(-1) ?? "";
 }
 
 async function readVersion(command: readonly string[]): Promise<string> {
