@@ -1,5 +1,6 @@
 /** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
 import { cpus } from "node:os";
+import { findBuildDeno } from "../release/program.ts";
 import { execute, getScratchRoot } from "./measure.ts";
 import { CELERY, DRAMATIQ, HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
 
@@ -31,7 +32,7 @@ export function describeDate(): string {
 
 /** An executable has the Deno that compiles it. */
 async function readBuildVersion(): Promise<string> {
-  return (await readVersion([Deno.env.get("BUILD_DENO") ?? Deno.execPath(), "--version"])).split(" ").at(-1) ?? "";
+  return (await readVersion([findBuildDeno(), "--version"])).split(" ").at(-1) ?? "";
 }
 
 async function readVersion(command: readonly string[]): Promise<string> {
