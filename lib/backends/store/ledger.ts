@@ -95,6 +95,9 @@ export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "time
   readonly advance?: Advance;
 }
 
+/** Overrides a caller's options with these names, which only the ledger may set. */
+const UNSCHEDULED = { schedule: undefined, replaces: undefined, advance: undefined } as const;
+
 /**
  * Checks an event, and returns it as a store takes it. Only a recurring event needs a promise, to load `croner`.
  *
@@ -109,7 +112,7 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const origin = readOrigin(headers);
   const key = options.key === headers?.[ORIGIN_HEADER] ? undefined : options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
-  const event = { ...options, topic, payload, origin, producer, key };
+  const event = { ...options, ...UNSCHEDULED, topic, payload, origin, producer, key };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {

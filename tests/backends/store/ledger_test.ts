@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { openRawBus, type RawBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
 import type { PruneOptions, Published } from "../../../mod.ts";
+import { within } from "../../support/deadline.ts";
 import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
@@ -65,6 +66,17 @@ function test(name: string, run: (store: Store) => Promise<void>, schemes = ["di
 }
 
 const ALL = ["dir:", "sqlite:", "mem:"];
+
+test("ignores an option that has the name of a part of a schedule", async ({ bus }) => {
+  const { id } = await bus.publish("a", "", { ...YEARLY, key: "yearly" });
+  await using events = bus.subscribe("b");
+  await events.ready;
+  for (const [name, value] of Object.entries({ schedule: "@daily", replaces: id, advance: true })) {
+    await within(bus.publish("b", name, { key: name, [name]: value }), `the event with ${name}`);
+  }
+  assert.deepEqual(await takeTexts(events, 3), ["schedule", "replaces", "advance"]);
+  assert.deepEqual((await listSchedules(bus)).map(({ id }) => id), [id]);
+}, ALL);
 
 // Keys.
 
