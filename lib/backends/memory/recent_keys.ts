@@ -6,10 +6,11 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import { DEFAULT_KEY_FOR_MS } from "../../core/bus/publish/options.ts";
+import { shortenId } from "../../core/bus/publish/recurrence.ts";
 import { BoundedMap } from "../../platform/runtime/bounded_map.ts";
 import { type Clock, parseEpochMs, toEpochMs } from "../../platform/time/clock.ts";
 
-/** Approximate bytes of an ordinary key, with its topic and its first event. The ledger's rules shorten a long one. */
+/** Approximate maximum bytes of a key with its topic, once they are shortened, and of its first event. */
 const KEY_BYTES = 320;
 
 /** The first event with each recent key. */
@@ -26,7 +27,7 @@ export class RecentKeys {
   /** Calls `publish`, unless an event within the window has had the topic and the key. */
   publishOnce(topic: string, key: string, publish: () => Published): Published {
     // A topic has no space.
-    const name = `${topic} ${key}`;
+    const name = shortenId(`${topic} ${key}`);
     const first = this.#firstEvents.get(name);
     const windowStart = toEpochMs(this.#clock()) - DEFAULT_KEY_FOR_MS;
     if (first !== undefined && parseEpochMs(first.time) >= windowStart) return { ...first, duplicate: true };
