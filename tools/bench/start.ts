@@ -46,8 +46,12 @@ async function measureStart(contender: Contender): Promise<number> {
   const command = new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "null" });
   await using stack = new AsyncDisposableStack();
   return await measureMs(async () => {
-    stack.use(command.spawn());
-    while (!await isHealthy(`http://127.0.0.1:${port}${path}`)) await sleep(2);
+    let hasExited = false;
+    stack.use(command.spawn()).status.then(() => hasExited = true);
+    while (!await isHealthy(`http://127.0.0.1:${port}${path}`)) {
+      if (hasExited) throw new Error(`cannot start ${program} ${args.join(" ")}: it exited before it answered`);
+      await sleep(2);
+    }
   });
 }
 
