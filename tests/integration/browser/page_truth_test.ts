@@ -156,9 +156,12 @@ Deno.test("the dashboard tells the truth", async (t) => {
     const hub = await open("", "--tokens", tokens);
     await logIn(page, "s3cret");
     const other = await page.context().newPage();
-    await other.goto(`${hub.url}/#topic=salary`);
+    const [socket] = await Promise.all([other.waitForEvent("websocket"), other.goto(`${hub.url}/#topic=salary`)]);
     await rowsAre(other, "#tail li", ".payload", ["salary"]);
-    await page.locator("#log-out").click();
+    // On a slow network, a poll is refused during the reload. The tab then closes its socket.
+    const closed = socket.waitForEvent("close");
+    await other.route(`${hub.url}/`, (route) => closed.then(() => route.continue()), { times: 1 });
+    await Promise.all([other.waitForEvent("load"), page.locator("#log-out").click()]);
     await other.locator("#token").waitFor();
     assert.equal(new URL(other.url()).hash, "");
     await logIn(other, "0ther");
