@@ -8,7 +8,8 @@ import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../
 import { type EventParts, toUtf8Payload } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
-import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
+import { isTurnOver, LARGE_MESSAGE_BYTES, waitForTurn } from "../../../platform/async/fair_share.ts";
+import { Semaphore } from "../../../platform/async/semaphore.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { concatBytes, decodePreview, tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -26,7 +27,7 @@ import { compileSearch, listMissingTerms, listSpellings, omitIdTerms } from "../
 import { createTypedResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
 
-/** Number of events that a list formats in one step. */
+/** Number of events that a list formats, or a search checks, in one step. */
 const EVENTS_PER_PART = 64;
 
 /** Maximum number of events that a store skips, since it does so in one step. */
@@ -114,19 +115,23 @@ async function readRange(context: RequestContext, query: DelayedPageQuery) {
 async function searchEvents(context: RequestContext, { kind, topic, search = "", offset, limit }: DelayedPageQuery) {
   const patterns = compileSearch(search);
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
-  const counts = { delayed: 0, recurring: 0, matching: 0 };
-  const events: DelayedEvent[] = [];
-  for (const event of await listVisibleEvents(context)) {
-    if (context.request.signal.aborted) break;
+  const isWanted = (event: DelayedEvent) =>
+    (kind === "all" || (kind === "recurring") === (event.cron !== undefined)) && matchesTopic(event.topic);
+  // A store on another machine needs a round trip for each payload. So small ones are read together.
+  const reads = new Semaphore(LARGE_MESSAGE_BYTES);
+  const hasTerms = (event: DelayedEvent) =>
+    patterns.length === 0 || reads.run(() => hasSearchTerms(context, event, patterns), event.size);
+  const visible = await listVisibleEvents(context);
+  const found: DelayedEvent[] = [];
+  for (let at = 0; at < visible.length && !context.request.signal.aborted; at += EVENTS_PER_PART) {
     if (isTurnOver()) await waitForTurn();
-    const eventKind = event.cron === undefined ? "delayed" : "recurring";
-    counts[eventKind]++;
-    if ((kind !== "all" && kind !== eventKind) || !matchesTopic(event.topic)) continue;
-    if (patterns.length > 0 && !await hasSearchTerms(context, event, patterns)) continue;
-    counts.matching++;
-    if (counts.matching > offset && events.length < limit) events.push(event);
+    const part = visible.slice(at, at + EVENTS_PER_PART).filter(isWanted);
+    const results = await Promise.all(part.map(hasTerms));
+    found.push(...part.filter((_, index) => results[index]));
   }
-  return { ...counts, events };
+  const delayed = visible.filter(({ cron }) => cron === undefined).length;
+  const events = found.slice(offset, offset + limit);
+  return { delayed, recurring: visible.length - delayed, matching: found.length, events };
 }
 
 async function hasSearchTerms(
@@ -141,6 +146,8 @@ async function hasSearchTerms(
     event.timeZone,
   ]);
   if (missing.length === 0) return true;
+  if (isTurnOver()) await waitForTurn();
+  if (context.request.signal.aborted) return false;
   const { payload, headers } = await readVisibleEvent(context, event.id) ?? {};
   const text = payload && tryDecodeUtf8(toUtf8Payload(payload, headers));
   return (await listMissingTerms(missing, listSpellings(text))).length === 0;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { sleep } from "../../../../lib/platform/async/timers.ts";
 import { type Clock, systemClock } from "../../../../lib/platform/time/clock.ts";
 import type { DelayedPage } from "../../../../lib/protocols/hub/delayed_page.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
@@ -188,5 +189,30 @@ Deno.test("a page has the delayed events of its kind, topic and range", async ()
   ) {
     const { matching, events }: DelayedPage = await (await fetch(`${hub.url}/later/page?${query}`)).json();
     assert.deepEqual([matching, ...events.map(({ topic }) => topic)], expected, `${query}`);
+  }
+});
+
+Deno.test("a search reads small delayed events together, and large ones one at a time", async () => {
+  for (const [size, expectedMax] of [[10, 20], [100_000, 1]]) {
+    await using bus = new MemoryBus();
+    await using hub = await serveHub(bus, { port: 0, dashboard: false });
+    for (let day = 10; day < 30; day++) {
+      await bus.publish(`day.${day}`, (day % 5 === 0 ? "needle" : "hay").padEnd(size), { due: `2999-01-${day}` });
+    }
+    const read = bus.later.read.bind(bus.later);
+    let [reading, max] = [0, 0];
+    // The later events answer first, as they may on a network.
+    mock.method(bus.later, "read", async (id: string) => {
+      max = Math.max(max, ++reading);
+      await sleep(21 - reading);
+      reading--;
+      return await read(id);
+    });
+    // Otherwise, the end of a turn could come between two reads.
+    using _clock = steppedClock(0);
+    const response = await fetch(`${hub.url}/later/page?search=needle&offset=1&limit=2`);
+    const { delayed, matching, events }: DelayedPage = await response.json();
+    assert.deepEqual([delayed, matching, ...events.map(({ topic }) => topic)], [20, 4, "day.15", "day.20"]);
+    assert.equal(max, expectedMax);
   }
 });
