@@ -5,7 +5,7 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
-import { O_CLOEXEC, toCString, tryOpenLibc } from "../runtime/libc.ts";
+import { openLibc, readWithLibc } from "../runtime/libc.ts";
 import { isDeno, loadNodeFs, system } from "../runtime/system.ts";
 
 /** A line of `/proc/locks`, with the process and the inode. */
@@ -22,22 +22,12 @@ const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;
 
 const MAX_COMMAND_LENGTH = 200;
 
-const SYMBOLS = {
-  open: { parameters: ["buffer", "i32"], result: "i32" },
-  read: { parameters: ["i32", "buffer", "usize"], result: "isize" },
-  close: { parameters: ["i32"], result: "i32" },
-} as const;
-
-type Libc = Deno.DynamicLibrary<typeof SYMBOLS>;
-
-/**
- * The C library, if the process keeps it. WORKAROUND(Deno 2.9.6): Deno itself reads `/proc` only with all permissions.
- */
-let retainedLibc: Libc | undefined;
+/** The C library, if the process keeps it. */
+let retainedLibc: ReturnType<typeof openLibc>;
 
 /** Lets {@linkcode describeLockHolders} work after this thread has dropped the permission to load a library. */
 export function retainLockAccess(): void {
-  if (system.build.os === "linux") retainedLibc ??= tryOpenLibc(SYMBOLS);
+  retainedLibc ??= openLibc();
 }
 
 /**
@@ -62,21 +52,9 @@ export function describeLockHolders(paths: readonly string[]): string[] {
 /** Returns the text of a file; an empty one if it cannot be read. */
 function readProcFile(path: string): string {
   if (!isDeno) return tryOrUndefined(() => loadNodeFs().readFileSync(path, "utf8")) ?? "";
-  const library = retainedLibc ?? tryOpenLibc(SYMBOLS);
+  const library = retainedLibc ?? openLibc();
   if (library === undefined) return "";
-  const text = readWithLibc(library, path);
+  const text = readWithLibc(library.symbols, path);
   if (library !== retainedLibc) library.close();
-  return text;
-}
-
-function readWithLibc({ symbols: libc }: Libc, path: string): string {
-  const descriptor = libc.open(toCString(path), O_CLOEXEC);
-  if (descriptor < 0) return "";
-  const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];
-  let text = "";
-  for (let bytes; (bytes = Number(libc.read(descriptor, buffer, BigInt(buffer.length)))) > 0;) {
-    text += decoder.decode(buffer.subarray(0, bytes), { stream: true });
-  }
-  libc.close(descriptor);
   return text;
 }

@@ -5,7 +5,7 @@
  * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
  * @module
  */
-import { type Libc, O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
+import { type Libc, openLibc, readWithLibc, toCString } from "../runtime/libc.ts";
 
 /** The two addresses that identify a TCP connection. */
 export type Endpoints = Pick<Deno.TcpConn, "localAddr" | "remoteAddr">;
@@ -113,17 +113,8 @@ function matchesAddress(libc: Libc, sockaddr: Uint8Array, { hostname, port }: De
     host.every((byte, index) => byte === sockaddr[offset + index]);
 }
 
-/**
- * Returns a number above all open file descriptors. WORKAROUND(Deno 2.9.6): Deno itself reads `/proc` only with all
- * permissions.
- */
+/** Returns a number above all open file descriptors. */
 function readDescriptorLimit(libc: Libc): number {
-  const status = new Uint8Array(1024);
-  const descriptor = libc.open(toCString("/proc/self/status"), O_CLOEXEC);
-  if (descriptor >= 0) {
-    libc.read(descriptor, status, BigInt(status.length));
-    libc.close(descriptor);
-  }
-  const [, size] = /^FDSize:\s*(\d+)$/m.exec(new TextDecoder().decode(status)) ?? [];
+  const [, size] = /^FDSize:\s*(\d+)$/m.exec(readWithLibc(libc, "/proc/self/status")) ?? [];
   return size === undefined ? Math.min(libc.getdtablesize(), NR_OPEN) : Number(size);
 }

@@ -45,6 +45,22 @@ export function toCString(text: string): Uint8Array<ArrayBuffer> {
 }
 
 /**
+ * Returns the text of a file; an empty one if it cannot be read. WORKAROUND(Deno 2.9.6): Deno itself reads `/proc` only
+ * with all permissions.
+ */
+export function readWithLibc(libc: Libc, path: string): string {
+  const descriptor = libc.open(toCString(path), O_CLOEXEC);
+  if (descriptor < 0) return "";
+  const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];
+  let text = "";
+  for (let bytes; (bytes = Number(libc.read(descriptor, buffer, BigInt(buffer.length)))) > 0;) {
+    text += decoder.decode(buffer.subarray(0, bytes), { stream: true });
+  }
+  libc.close(descriptor);
+  return text;
+}
+
+/**
  * Raises the soft limit on open file descriptors to the hard limit. Does nothing on Windows, or without FFI permission.
  *
  * WORKAROUND(Deno 2.9.6): `deno run` raises the limit at startup, but an executable does not.
