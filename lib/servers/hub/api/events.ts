@@ -42,6 +42,12 @@ export const NDJSON_TYPES: readonly string[] = ["application/x-ndjson", "applica
 /** How long a client may ask the hub to wait for an event, in seconds. */
 export const MAX_WAIT_SECONDS = 300;
 
+/** Returns the parameter for the time that a client waits for an answer or a job. */
+export function describeWait(description: string) {
+  const expected = `a number of seconds from 1 to ${MAX_WAIT_SECONDS}`;
+  return v.optional(describe(createSecondsParameter(expected, 1, MAX_WAIT_SECONDS), description), 30);
+}
+
 /** The code of an error. */
 export const ERROR_CODE = v.pipe(
   v.picklist(Object.keys(ERROR_CODES)),

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BODY_ERRORS, BUS_ERRORS, EVENT_RESPONSE, IDEMPOTENCY_KEY, MAX_WAIT_SECONDS, PUBLISH } from "./events.ts";
+import { BODY_ERRORS, BUS_ERRORS, describeWait, EVENT_RESPONSE, IDEMPOTENCY_KEY, PUBLISH } from "./events.ts";
 import type { Operation } from "./operation.ts";
-import { BINARY_CONTENT, createSecondsParameter, describe, describeOptional } from "./schemas.ts";
+import { BINARY_CONTENT, describeOptional } from "./schemas.ts";
 import * as v from "./valibot.ts";
 
 const ANSWER = {
@@ -34,12 +34,8 @@ export const REQUEST = {
     ),
   }),
   query: v.strictObject({
-    timeout: v.optional(
-      describe(
-        createSecondsParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
-        "How long to wait for the answer, in seconds. After that, the request expires, and no worker begins it.",
-      ),
-      30,
+    timeout: describeWait(
+      "How long to wait for the answer, in seconds. After that, the request expires, and no worker begins it.",
     ),
   }),
   body: {

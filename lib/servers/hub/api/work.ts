@@ -20,11 +20,11 @@ import {
 import {
   BODY_ERRORS,
   BUS_ERRORS,
+  describeWait,
   EVENT_FIELDS,
   EVENT_HEAD,
   EVENT_RESPONSE,
   FORMAT,
-  MAX_WAIT_SECONDS,
   PAYLOAD_ENCODING,
 } from "./events.ts";
 import { CONNECTION } from "./hub.ts";
@@ -37,7 +37,6 @@ import {
   createIntegerParameter,
   createList,
   createParsedParameter,
-  createSecondsParameter,
   defineModel,
   describe,
   describeOptional,
@@ -208,13 +207,7 @@ const TAKE_QUERY = v.strictObject({
     "no",
   ),
   history: describeOptional(WHOLE_NUMBER, `Number of finished jobs to remember. At first ${DEFAULT_JOB_HISTORY}.`),
-  wait: v.optional(
-    describe(
-      createSecondsParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
-      "How long to wait for a job, in seconds.",
-    ),
-    30,
-  ),
+  wait: describeWait("How long to wait for a job, in seconds."),
   lease: v.optional(describe(LEASE_TIME, "The duration for which the client has the job, at most `24h`."), "60s"),
   format: describeOptional(
     createEnumParameter([...FORMAT.options, "json"]),
