@@ -119,6 +119,8 @@ export class Connection {
   readonly later: HubDelayedEvents = new HubDelayedEvents(this.#createTransport());
   /** The work groups that the user may see. */
   readonly groups: HubGroups = new HubGroups(this.#createTransport());
+  /** Whether {@linkcode reload} has been called. The page runs on until the new one has arrived. */
+  isReloading = false;
   readonly #listener: LossListener;
   readonly #client = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" });
   /** Settles when the hub has confirmed the page's subscription, or the client has ended. */
@@ -175,6 +177,12 @@ export class Connection {
     this.#client.reconnectNow();
   }
 
+  /** Loads the page again. */
+  readonly reload = (): void => {
+    this.isReloading = true;
+    location.reload();
+  };
+
   /** Returns {@linkcode groups} with requests that end when a signal is aborted. The hub then stops its search. */
   bindGroups(signal: AbortSignal): HubGroups {
     return new HubGroups(this.#createTransport(signal));
@@ -205,7 +213,7 @@ export class Connection {
       const access = await this.fetchJson<AccessInfo>(this.hasSubscribed.peek() ? "access" : "access?include=topics");
       if (earlier !== undefined && formatLogin(earlier) !== formatLogin(access)) {
         // A hub with anonymous users takes an invalid cookie for none. The user has to learn of that.
-        return access.name === ANONYMOUS && earlier.name !== ANONYMOUS ? this.#refuse() : location.reload();
+        return access.name === ANONYMOUS && earlier.name !== ANONYMOUS ? this.#refuse() : this.reload();
       }
       this.access.value = access;
       this.accessFailure.value = undefined;
@@ -326,7 +334,7 @@ export class Connection {
 
   async #reloadUnlessRefused(): Promise<void> {
     await this.fetchAccess().catch(() => {});
-    if (this.state.peek().is !== "refused") location.reload();
+    if (this.state.peek().is !== "refused") this.reload();
   }
 
   #follow(from: RawSubscribeOptions["from"]): ClientSubscription {

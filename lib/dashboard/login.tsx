@@ -12,7 +12,6 @@ import { BusError } from "../platform/errors/bus_error.ts";
 import { errorMessage, tryOrUndefined } from "../platform/runtime/errors.ts";
 import { ANONYMOUS } from "../protocols/credentials.ts";
 import { HUB_ADDRESS, isUnanswered, requestHub } from "./connection.ts";
-import { reloadPage } from "./events/view.ts";
 import { connection, isRefused } from "./state.ts";
 import { Action, ActionButton, Outcome, useAction } from "./widgets/action.tsx";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
@@ -26,14 +25,14 @@ const logout = new Action();
 
 /** The tabs that share the cookie. */
 const otherTabs = new BroadcastChannel(resolveHubPath(HUB_ADDRESS, "login").href);
-otherTabs.onmessage = reloadPage;
+otherTabs.onmessage = connection.reload;
 // The browser has kept the page for its Back button, and on a hub with tokens, the user may have changed meanwhile.
-addEventListener("pageshow", ({ persisted }) => persisted && connection.access.value?.name && reloadPage());
+addEventListener("pageshow", ({ persisted }) => persisted && connection.access.value?.name && connection.reload());
 
 /** Reloads all tabs. The promise stays pending, so that the user cannot act twice meanwhile. */
 function reloadTabs(): Promise<never> {
   otherTabs.postMessage(null);
-  reloadPage();
+  connection.reload();
   return new Promise(() => {});
 }
 

@@ -44,7 +44,7 @@ export const connection: Connection = new Connection({
   onOtherBus() {
     const text = `Since ${formatLocalTime(Date.now())}, the hub serves another bus. This page shows only that one.`;
     history.replaceState({ ...history.state, notice: text }, "");
-    location.reload();
+    connection.reload();
   },
 });
 

@@ -24,9 +24,6 @@ const user = computed(() => {
   return access && (access.name === ANONYMOUS ? "" : access.name ?? "");
 });
 
-/** The URL must not change during a reload: the earlier one would come back without its owner, as a link. */
-let isReloading = false;
-
 /** The view that the URL describes. */
 export const view = signal(readView());
 addEventListener("popstate", () => view.value = readView());
@@ -40,15 +37,10 @@ effect(() => {
 /** Returns the view of the current entry, and claims that entry. One of another user loses its view. */
 function readView(): View {
   const [owner, name] = [history.state?.owner, user.value];
-  if (name === undefined || isReloading) return parseViewHash(owner ? "" : location.hash);
+  // The URL must not change during a reload: the earlier one would come back without its owner, as a link.
+  if (name === undefined || connection.isReloading) return parseViewHash(owner ? "" : location.hash);
   history.replaceState({ owner: name }, "", owner && owner !== name ? location.pathname : undefined);
   return parseViewHash(location.hash);
-}
-
-/** Reloads the page, since its user may have changed. */
-export function reloadPage(): void {
-  isReloading = true;
-  location.reload();
 }
 
 const since = computed(() => view.value.since);

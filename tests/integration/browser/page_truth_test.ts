@@ -168,6 +168,24 @@ Deno.test("the dashboard tells the truth", async (t) => {
     await rowsAre(other, "#tail li", ".payload", ["color", "salary"]);
   });
 
+  await step("a revocation clears the view while new permissions load", async ({ bus, page, open, tokens }) => {
+    await Deno.writeTextFile(tokens, "s3cret ana sub=salary\n");
+    for (const topic of ["salary", "color"]) await bus.publish(topic, topic);
+    const hub = await open("#topic=salary", "--tokens", tokens);
+    const changeTokens = (text: string) => Deno.writeTextFile(tokens, text).then(() => hub.running.signal("SIGHUP"));
+    await logIn(page, "s3cret");
+    await rowsAre(page, "#tail li", ".payload", ["salary"]);
+    await page.route(`${hub.url}/`, async (route) => {
+      const refusal = page.waitForEvent("requestfinished", async (it) => (await it.response())?.status() === 401);
+      await changeTokens("0ther bob all\n");
+      await refusal;
+      await route.continue();
+    }, { times: 1 });
+    await Promise.all([page.waitForEvent("load"), changeTokens("s3cret ana all\n")]);
+    await logIn(page, "0ther");
+    await rowsAre(page, "#tail li", ".payload", ["color", "salary"]);
+  });
+
   await step("a revocation stays on a hub with anonymous users", async ({ page, open, tokens }) => {
     await Deno.writeTextFile(tokens, "s3cret ana all\n");
     const hub = await open("", "--tokens", tokens, "--anonymous");
