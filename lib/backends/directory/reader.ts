@@ -99,9 +99,11 @@ export class DirectoryReader implements TableReader {
     const { isLive, signal } = query;
     for (;; await sleep(INITIAL_RETRY_DELAY_MS, signal)) {
       signal.throwIfAborted();
-      // A live subscription need not wait for a new index to fill, since its tail reports the rows as they come.
-      const mayLackEvents = !isLive && follower.index !== this.#updatedIndex;
-      if (follower.index === undefined || mayLackEvents) await this.#updateFor(query);
+      // If the directory was missing, each event is new, and a live subscription need not wait for the index to fill.
+      const isAllNew = isLive && this.#updatedIndex === undefined && follower.stallReason === undefined;
+      if (follower.index === undefined || (follower.index !== this.#updatedIndex && !isAllNew)) {
+        await this.#updateFor(query);
+      }
       const { index, stallReason } = follower;
       if (!isLive && index === undefined) this.checkStall();
       if (index === undefined && stallReason === undefined) return undefined;

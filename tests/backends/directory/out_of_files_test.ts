@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { probeCapabilities } from "../../../lib/servers/mqtt/capabilities.ts";
 import { captureConsole } from "../../support/console.ts";
@@ -96,8 +97,30 @@ Deno.test("while the index cannot be opened, a live subscription waits, and any 
   await using events = bus.subscribe("n", { from: { last: 1 } });
   const first = takeTexts(events, 1);
   await until("further attempts", () => failures > 6);
+  // The subscription looks again while the new index is still empty.
+  const { readDir } = Deno;
+  using _slow = replace("readDir", async function* (path) {
+    await sleep(300);
+    yield* readDir(path);
+  });
   full[Symbol.dispose]();
   assert.deepEqual(await first, [nameAt(1)]);
+});
+
+Deno.test("a subscription that begins while the directory cannot be listed takes no old event for new", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, [nameAt(0), nameAt(1)]);
+  using _warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  await storedTexts(bus);
+  make(directory.path, [nameAt(2)]);
+  using full = replace("readDir", failWithTooManyFiles);
+  await using fromNow = bus.subscribe("n");
+  await using fromLast = bus.subscribe("n", { from: { last: 1 } });
+  await Promise.all([fromNow.ready, fromLast.ready]);
+  full[Symbol.dispose]();
+  assert.deepEqual(await takeTexts(fromNow, 1), [nameAt(2)]);
+  assert.deepEqual(await takeTexts(fromLast, 2), [nameAt(1), nameAt(2)]);
 });
 
 Deno.test("an MQTT server that starts while the directory cannot be listed still offers retained messages", async () => {

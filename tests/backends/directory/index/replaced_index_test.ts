@@ -1,24 +1,33 @@
-/** A read whose index is removed goes on only when the new one is complete. A live subscription need not wait. */
+/** A read whose index is removed goes on only when the new one is complete. A new directory needs no wait. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { Client, runFor } from "../../../../lib/platform/async/fair_share.ts";
 import { DirectoryFollower } from "../../../../lib/backends/directory/follower.ts";
 import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
 import { until } from "../../../support/deadline.ts";
+import { takeTexts } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { PausedAccount } from "../../../support/turns.ts";
 
-Deno.test("a read finds its events when another subscription is rebuilding the index", async () => {
+Deno.test("a read finds its events when another subscription is rebuilding the index", () =>
+  checkRebuild((bus) => takeTexts(bus.subscribe("color", { from: "latest", until: "now" }), 2)));
+
+Deno.test("a live subscription finds its start when another one is rebuilding the index", () =>
+  checkRebuild((bus) => takeTexts(bus.subscribe("color", { from: { last: 1 } }), 1)));
+
+/** Removes the index after a reader has updated it, and lets the reader go on in the middle of the rebuild. */
+async function checkRebuild(readColors: (bus: DirectoryBus) => Promise<string[]>): Promise<void> {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });
+  await bus.publish("color", "green");
   await bus.publishBatch(Array(2000).fill({ topic: "other", payload: "" }));
   await bus.publish("color", "red");
   const read = (filter: string) =>
     Array.fromAsync(bus.subscribe(filter, { from: "latest", until: "now" }), (event) => event.text());
   await read("none");
   using account = new PausedAccount();
-  const colors = runFor(new Client(account), () => read("color"));
+  const colors = runFor(new Client(account), () => readColors(bus));
   await read("none");
 
   Deno.removeSync(`${directory.path}/index`, { recursive: true });
@@ -32,7 +41,7 @@ Deno.test("a read finds its events when another subscription is rebuilding the i
   // An index that has just checked its files does not notice the removal at once.
   await until("the rebuild", () => read("none").then(() => hasRebuilt));
   assert.deepEqual(await colors, ["red"]);
-});
+}
 
 Deno.test("a live subscription reads a new index without waiting for a further update", async () => {
   using directory = temporaryDirectory();
