@@ -17,7 +17,7 @@ Deno.test("a live subscription finds its start when another one is rebuilding th
   checkRebuild((bus) => takeTexts(bus.subscribe("color", { from: { last: 1 } }), 1)));
 
 /** Removes the index after a reader has updated it, and lets the reader go on in the middle of the rebuild. */
-async function checkRebuild(readColors: (bus: DirectoryBus) => Promise<string[]>): Promise<void> {
+async function checkRebuild(readColors: (bus: DirectoryBus) => Promise<unknown>): Promise<void> {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });
   await bus.publish("color", "green");
