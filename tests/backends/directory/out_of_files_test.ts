@@ -70,7 +70,8 @@ function failWithTooManyFiles(): never {
   throw new Error("Too many open files (os error 24)");
 }
 
-Deno.test("while the directory cannot be listed, a subscriber resumes in the index, and other reads fail", async () => {
+/** Runs a check on a bus whose index has two of three events. Listings fail until the check disposes of `full`. */
+async function runWithoutListing(check: (bus: DirectoryBus, full: Disposable) => Promise<void>): Promise<void> {
   using directory = temporaryDirectory();
   make(directory.path, [nameAt(0), nameAt(1)]);
   using _warnings = captureConsole("warn");
@@ -78,13 +79,18 @@ Deno.test("while the directory cannot be listed, a subscriber resumes in the ind
   await storedTexts(bus);
   make(directory.path, [nameAt(2)]);
   using full = replace("readDir", failWithTooManyFiles);
-  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: { after: nameAt(0) }, until: "now" }), 2), [nameAt(1)]);
-  for (const read of [() => storedTexts(bus), () => bus.summary(), () => bus.totals()]) {
-    await assert.rejects(read, { code: "unavailable", message: /too many open files/ });
-  }
-  full[Symbol.dispose]();
-  assert.equal((await storedTexts(bus)).length, 3);
-});
+  await check(bus, full);
+}
+
+Deno.test("while the directory cannot be listed, a subscriber resumes in the index, and other reads fail", () =>
+  runWithoutListing(async (bus, full) => {
+    assert.deepEqual(await takeTexts(bus.subscribe("n", { from: { after: nameAt(0) }, until: "now" }), 2), [nameAt(1)]);
+    for (const read of [() => storedTexts(bus), () => bus.summary(), () => bus.totals()]) {
+      await assert.rejects(read, { code: "unavailable", message: /too many open files/ });
+    }
+    full[Symbol.dispose]();
+    assert.equal((await storedTexts(bus)).length, 3);
+  }));
 
 Deno.test("while the index cannot be opened, a live subscription waits, and any other one fails", async () => {
   using directory = temporaryDirectory();
@@ -107,21 +113,15 @@ Deno.test("while the index cannot be opened, a live subscription waits, and any 
   assert.deepEqual(await first, [nameAt(1)]);
 });
 
-Deno.test("a subscription that begins while the directory cannot be listed takes no old event for new", async () => {
-  using directory = temporaryDirectory();
-  make(directory.path, [nameAt(0), nameAt(1)]);
-  using _warnings = captureConsole("warn");
-  await using bus = new DirectoryBus(directory.path);
-  await storedTexts(bus);
-  make(directory.path, [nameAt(2)]);
-  using full = replace("readDir", failWithTooManyFiles);
-  await using fromNow = bus.subscribe("n");
-  await using fromLast = bus.subscribe("n", { from: { last: 1 } });
-  await Promise.all([fromNow.ready, fromLast.ready]);
-  full[Symbol.dispose]();
-  assert.deepEqual(await takeTexts(fromNow, 1), [nameAt(2)]);
-  assert.deepEqual(await takeTexts(fromLast, 2), [nameAt(1), nameAt(2)]);
-});
+Deno.test("a subscription that begins while the directory cannot be listed takes no old event for new", () =>
+  runWithoutListing(async (bus, full) => {
+    await using fromNow = bus.subscribe("n");
+    await using fromLast = bus.subscribe("n", { from: { last: 1 } });
+    await Promise.all([fromNow.ready, fromLast.ready]);
+    full[Symbol.dispose]();
+    assert.deepEqual(await takeTexts(fromNow, 1), [nameAt(2)]);
+    assert.deepEqual(await takeTexts(fromLast, 2), [nameAt(1), nameAt(2)]);
+  }));
 
 Deno.test("an MQTT server that starts while the directory cannot be listed still offers retained messages", async () => {
   using directory = temporaryDirectory();
